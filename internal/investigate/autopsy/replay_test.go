@@ -208,6 +208,23 @@ func TestKilledBrokerWithASmallSnapshot(t *testing.T) {
 	}
 }
 
+func TestFilesOfOneBrokerDoNotRuleOutTruncation(t *testing.T) {
+	for producers, warns := range map[int64]bool{100_000: true, 1_000: false} {
+		dir := t.TempDir()
+		writeFile(t, []byte(logLine(0, "INFO Kafka version: 3.9.1")), dir, "server.log")
+		e := readAll(t, dir)
+		e.Given.HeapBytes = 512 << 20
+		for i := range int32(24) {
+			found := &evidence.Recovery{Topic: "pay", Partition: i, Saved: 5, Producers: producers, Logged: producers}
+			p := Partition{Dir: fmt.Sprint("pay-", i), Topic: "pay", Partition: i, Recovery: found}
+			e.Partitions = append(e.Partitions, p)
+		}
+		if text := checkReport(t, e).text(); strings.Contains(text, "If its partitions have other replicas") != warns {
+			t.Errorf("%d producers in each last segment: %s", producers, text)
+		}
+	}
+}
+
 func TestRecoveryStartsAtTheSavedPoint(t *testing.T) {
 	for checkpoint, want := range map[string]int64{
 		"":                         2000,

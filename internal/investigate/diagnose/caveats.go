@@ -102,6 +102,8 @@ func lacked(g judge.Gap) string {
 		return "the brokers' settings"
 	case judge.Segments:
 		return "the brokers' version or the records of the last segments"
+	case judge.ExcludedTopics:
+		return "the topics that --topic excludes"
 	case judge.OldRecords:
 		return "the old records, which may have the producers of an earlier leak"
 	case judge.UncheckedNames, judge.ExcludedNames, judge.UncountedNames:

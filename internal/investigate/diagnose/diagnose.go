@@ -173,6 +173,9 @@ func (d *diagnosis) verdict() *Verdict {
 	if v.Restart != nil {
 		v.Details = slices.Insert(v.Details, 0, v.Restart.Warning)
 	}
+	if words := d.truncationWords(); words != "" {
+		v.Details = append(v.Details, words)
+	}
 	v.Copy = d.copyRisk("--remedies")
 	if v.Copy != nil {
 		v.Details = append(v.Details, v.Copy.Warning)

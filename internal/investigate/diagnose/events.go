@@ -90,6 +90,9 @@ func (v *Verdict) Before(event forecast.Event, broker *int32) *EventCheck {
 	} else if worst == judge.DoesNotFit {
 		c.Details = append(c.Details, "A scan without --before prints the remedies.")
 	}
+	if worst == judge.Fits && hardest.Start != nil {
+		c.Details = append(c.Details, "This covers the topics that this account may describe.")
+	}
 	c.Details = append(c.Details, "This judges only the heap for producers, and not the state of the replicas.")
 	return c
 }

@@ -135,3 +135,28 @@ func TestEventCrashTruncatesTheLedPartitions(t *testing.T) {
 		}
 	}
 }
+
+func TestEventNeedsAllTopics(t *testing.T) {
+	c := keptLeak()
+	c.heap = 8192 * mib
+	c.topics[0].series[0].until = minute
+	s := c.scan(3*day, loss{})
+	for someTopics, want := range map[bool]int{false: 0, true: 3} {
+		s.Given.SomeTopics = someTopics
+		for _, event := range forecast.Events {
+			got := diagnose.Diagnose(s).Before(event, nil)
+			if got.Exit != want || strings.Contains(got.Details[0], "--topic") != someTopics {
+				t.Errorf("with --topic %t: %+v", someTopics, got)
+			}
+		}
+	}
+}
+
+func TestEventCrashWarningAddsUpPartitions(t *testing.T) {
+	c := keptLeak()
+	c.heap = 400 * mib
+	v := diagnose.Diagnose(c.scan(0, loss{}))
+	if v.Restart == nil || !strings.Contains(v.Restart.Warning, "million producers of 24 partitions") {
+		t.Errorf("got %q", v.Details)
+	}
+}

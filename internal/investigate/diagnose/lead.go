@@ -21,14 +21,14 @@ const (
 	leadBytesMax = 300
 )
 
-// A Lead is the text above the table of leaks. Verdict.Sentence and Verdict.Details have all of its facts.
+// A Lead is the text above the table of leaks. The fields of Verdict have all of its facts.
 type Lead struct {
 	Cause string
 	// Outlook has the most urgent fact. Whether that can wait ends it, or starts Caution.
 	Outlook string
 	// Caution has the lesser danger, and what the outlook assumes.
 	Caution string
-	// Displaced is the full forecast if Outlook has only its worst case. It belongs below the table.
+	// Displaced has the parts of the headline that these lines omit. It belongs below the table.
 	Displaced string
 }
 
@@ -43,6 +43,41 @@ func (v *Verdict) Lead() *Lead {
 	if d == nil || !d.Source.Present {
 		return nil
 	}
+	l := d.lead(v)
+	named := *l
+	named.Cause = d.onlyLeakWords()
+	named.Displaced = phrase.Prose(l.Cause, l.Displaced)
+	if d.Level != Healthy && named.Cause != "" && named.fits() {
+		return &named
+	}
+	return l
+}
+
+// onlyLeakWords gives the topic, the rate and the start of a leak. It returns "" unless that leak is the only one, is
+// certain, and runs at a measured rate.
+func (d *diagnosis) onlyLeakWords() string {
+	topics := slices.DeleteFunc(slices.Clone(d.Suspects), func(t Topic) bool { return t.Minor })
+	if len(topics) != 1 || slices.ContainsFunc(d.Leftovers, func(l Leftover) bool { return l.Leaks }) {
+		return ""
+	}
+	t := &topics[0]
+	if t.Maybe || t.Pace.Activity != Running || t.Pace.Intermittent() || t.BirthsPerSecond <= 0 {
+		return ""
+	}
+	words := t.Name + " gets " + phrase.RateInWords(t.BirthsPerSecond, "new producers")
+	words = strings.Replace(words, " 1 new producers", " 1 new producer", 1)
+	if t.Onset != nil && t.Onset.Known {
+		layout := "2 Jan"
+		if d.Scan.Ended.Sub(t.Onset.At) > forecast.Horizon {
+			layout = "Jan 2006"
+		}
+		words += ", since " + t.Onset.At.UTC().Format(layout)
+	}
+	return words + "."
+}
+
+// lead returns the first lines with the cause of the headline.
+func (d *diagnosis) lead(v *Verdict) *Lead {
 	cause, _ := d.headline()
 	full := d.outlookWords()
 	doubts := phrase.Prose(d.missingWords(), d.premiseWords())

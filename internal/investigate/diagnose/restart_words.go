@@ -73,6 +73,10 @@ func (d *diagnosis) startWarning(s *forecast.FailedStart) string {
 		advice = "Do not restart " + phrase.Broker(s.Broker) + when + "."
 	}
 	loads := d.countBound() + phrase.Count(s.LargestEntries) + " producers of " + s.Largest.String()
+	if producers, partitions := s.Replayed(); partitions > 1 && producers > s.LargestEntries {
+		loads = fmt.Sprintf("%s producers of %d partitions, such as %s",
+			d.countBound()+phrase.Count(producers), partitions, s.Largest.String())
+	}
 	if s.Replays() {
 		loads += ", also expired ones"
 	}
@@ -103,6 +107,17 @@ func (d *diagnosis) startHeapWords() string {
 	return fmt.Sprintf("To start now, %s needs a heap of %s %s after a crash, and %s after a clean stop.",
 		phrase.Broker(hardest.Broker), bound,
 		phrase.Bytes(hardest.Start.CrashBytes), phrase.Bytes(hardest.Start.CleanBytes))
+}
+
+// truncationWords gives the heap for a crashed leader, if that does not fit and the files show no other broker.
+func (d *diagnosis) truncationWords() string {
+	h := d.Worst
+	if h == nil || h.Start == nil ||
+		h.Start.ReplicatedBytes <= max(h.JudgedMax, forecast.NearlySame*h.Start.CrashBytes) {
+		return ""
+	}
+	return "If its partitions have other replicas, the broker may need " + d.countBound() +
+		phrase.Bytes(h.Start.ReplicatedBytes) + " of heap after a crash, to truncate them."
 }
 
 // restartAdvice says what the operator must not do, once a time has passed.

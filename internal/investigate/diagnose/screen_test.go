@@ -98,6 +98,9 @@ func TestUnsafeStartAndItsCureComeFirst(t *testing.T) {
 		!strings.HasPrefix(view.Steps[0].Title, "NOW: make Kafka close the segments") {
 		t.Errorf("got %q %q, and the step %q", view.Outlook, view.Details, view.Steps[0].Title)
 	}
+	if !regexp.MustCompile(`^\S+ gets [\d.]+ new producers a second, since \d+ \w+\.$`).MatchString(view.Sentence) {
+		t.Errorf("want the topic, the rate and the start, got %q", view.Sentence)
+	}
 	s.Given.HeapBytes = 0
 	s.Metrics = nil
 	if got := strings.Join(diagnose.Diagnose(s).Details, " "); !strings.Contains(got, "broker 0 needs a heap of up to 1.") {

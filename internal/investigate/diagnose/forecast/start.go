@@ -65,6 +65,8 @@ type StartHeap struct {
 	// CleanBytes applies after a clean stop, and CrashBytes after any other.
 	CleanBytes float64 `json:"clean_bytes"`
 	CrashBytes float64 `json:"crash_bytes"`
+	// ReplicatedBytes is CrashBytes if the partitions have other replicas, which a broker's files may not show.
+	ReplicatedBytes float64 `json:"-"`
 	// AtLeast is set if a start may replay records that were not read.
 	AtLeast bool `json:"at_least,omitempty"`
 	// CopyBytes applies if the broker copies its replicas onto a new disk, or takes over those of the fullest broker.
@@ -107,8 +109,9 @@ type storedPartition struct {
 
 // A startKind selects the rules for one start.
 type startKind struct {
-	crashed bool
-	limited bool // the version has SnapshotEntriesMax
+	crashed    bool
+	limited    bool // the version has SnapshotEntriesMax
+	replicated bool // partitions whose replicas are unknown have several
 }
 
 // read returns the entries of the largest snapshot that a start reads of p.
@@ -159,6 +162,9 @@ type Start struct {
 // Replays reports whether the start loads clearly more producers than the running broker holds.
 func (s *Start) Replays() bool { return s.producers > 0 }
 
+// Replayed returns the number of partitions of which the start loads expired producers, and all of their producers.
+func (s *Start) Replayed() (producers float64, partitions int) { return s.producers, len(s.partitions) }
+
 func (s *Start) replay() StartupReplay {
 	return StartupReplay{Producers: s.producers, Topics: s.topics, Discards: s.discards, Bytes: s.Bytes}
 }
@@ -183,7 +189,7 @@ func (f *Forecast) startOf(broker int32, partitions []*storedPartition, kind sta
 			loading = p.size + replayCopyBytes
 		}
 		passing = append(passing, max(peak*loading-kept*p.size, 0))
-		truncates := kind.crashed && f.mayTruncate(broker, p)
+		truncates := kind.crashed && f.mayTruncate(broker, p, kind)
 		if truncates {
 			truncated += max(p.recovered-kept, 0) * p.size
 			truncating = append(truncating, max(p.recovered*replayCopyBytes, p.base*loading-p.recovered*p.size))
@@ -219,9 +225,9 @@ func (f *Forecast) startOf(broker int32, partitions []*storedPartition, kind sta
 
 // mayTruncate reports whether a broker that crashes may have records of p that the next leader lacks. That takes a
 // partition which it leads, or will lead again as the preferred replica.
-func (f *Forecast) mayTruncate(broker int32, p *storedPartition) bool {
+func (f *Forecast) mayTruncate(broker int32, p *storedPartition, kind startKind) bool {
 	if !f.Source.Metadata {
-		return f.Scan.Cluster.BrokersLeast > 1
+		return kind.replicated || f.Scan.Cluster.BrokersLeast > 1
 	}
 	return len(p.replicas) > 1 && (p.leader == broker || p.replicas[0] == broker)
 }
@@ -336,10 +342,12 @@ func (f *Forecast) addStarts() {
 	now := f.logs.from(f.Scan.Ended)(0)
 	clean := f.starts(now, startKind{limited: f.limitsSnapshots()})
 	crash := f.starts(now, startKind{crashed: true, limited: f.limitsSnapshots()})
+	replicated := f.starts(now, startKind{crashed: true, limited: f.limitsSnapshots(), replicated: true})
 	unread := f.MayReplayUnread()
 	for i := range f.Heaps {
 		h := &f.Heaps[i]
 		h.Start = &StartHeap{CleanBytes: clean[h.Broker].Bytes, CrashBytes: crash[h.Broker].Bytes, AtLeast: unread}
+		h.Start.ReplicatedBytes = replicated[h.Broker].Bytes
 	}
 	hardest, _ := f.hardestOf(crash)
 	f.Replay = hardest.replay()

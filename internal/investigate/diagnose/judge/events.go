@@ -36,6 +36,8 @@ func (f *Findings) FitOf(event forecast.Event, h *forecast.Heap) (Fit, Gaps) {
 		switch {
 		case g.Kind == OldRecords:
 			return event != forecast.Copy || h.Start.CopyMost <= h.HeapMax
+		case g.Kind == ExcludedTopics: // A broker loads all topics, and no counter shows a leak that has stopped.
+			return false
 		case g.Kind == BrokersDown: // The other replicas show its logs, and a partition without any is another gap.
 			return true
 		case g.Hides < Start, g.State != "":
