@@ -17,8 +17,9 @@ const (
 	V0_6 Version = "0.6"
 	V0_7 Version = "0.7"
 	V0_8 Version = "0.8"
+	V0_9 Version = "0.9"
 
-	Current = V0_8
+	Current = V0_9
 	// Unknown counts as later than every version, so that missing evidence never permits a downgrade.
 	Unknown Version = "unknown"
 )
@@ -40,7 +41,8 @@ var All = []Release{
 	{V0_5, "42aff4d", "4 with merged segments", "2 with a log in PostgreSQL"},
 	{V0_6, "2d89e0e", "5", "3"},
 	{V0_7, "9fbc234d", "5", "3"},
-	{V0_8, "", "5", "3"},
+	{V0_8, "c6ac6891", "5", "3"},
+	{V0_9, "", "5", "3"},
 }
 
 // Released returns the versions before Current.

@@ -40,7 +40,7 @@ func TestFeatures(t *testing.T) {
 		}
 		previous = f.since
 	}
-	for i, want := range []int{0, 0, 1, 2, 2, 3, 3} {
+	for i, want := range []int{0, 0, 1, 2, 2, 3, 3, 3} {
 		if got := All[i].Version.Level(); got != want {
 			t.Errorf("version %s has level %d, want %d", All[i].Version, got, want)
 		}
