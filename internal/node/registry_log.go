@@ -31,7 +31,7 @@ func (r *homeRegistry) open(h *home) *registry.Registry {
 	if found {
 		leads = t.Partitions[0] != nil
 		id = t.ID
-		log = registryLog{catalog: h.catalog, topicID: t.ID, partition: t.Partitions[0], rewind: h.rewind}
+		log = registryLog{catalog: h.catalog, topicID: t.ID, partition: t.Partitions[0], rewind: h.schemaRewind}
 	}
 	if !leads {
 		r.current = nil
@@ -89,7 +89,7 @@ type registryLog struct {
 	catalog   *catalog.Catalog
 	topicID   [16]byte
 	partition *partition.Partition
-	rewind    rewind
+	rewind    func() registry.Rewind
 }
 
 // State implements registry.Log.
@@ -105,7 +105,7 @@ func (l registryLog) State(ctx context.Context, settle bool) (out registry.LogSt
 	case settle && t.Overrides()["cleanup.policy"] != "compact": // A default could change.
 		out.ReadOnly = "its records could expire; run `ottla topic alter " + t.Name + " --set cleanup.policy=compact`"
 	case settle:
-		out.Rewind = schemaRewind(l.rewind, l.catalog.Topics())
+		out.Rewind = l.rewind()
 	}
 	state, err := l.partition.State(ctx)
 	if err == nil && settle && out.ReadOnly == "" {

@@ -14,8 +14,8 @@ import (
 )
 
 // Clients may know schema ids that the registry's topic lacks: after a rewind of the directory (see restore.go), or
-// after a copy from another cluster has ended without a comparison with its source. The registry then skips ahead, so
-// that it does not issue these ids again. This file finds such events.
+// after a copy has ended without a comparison with the cluster that has issued the ids. The registry then skips ahead,
+// so that it does not issue these ids again. This file finds such events.
 
 const (
 	// skipPause is the shortest time between two checks for such an event, each of which reads all topics.
@@ -24,13 +24,25 @@ const (
 	skipRetryPause = 10 * time.Second
 )
 
-// schemaRewind returns the last event after which the registry must skip ids. own has the rewinds of the directory.
-func schemaRewind(own rewind, topics []*catalog.Topic) (out registry.Rewind) {
+// schemaRewind returns the last event after which the registry must skip ids.
+func (h *home) schemaRewind() registry.Rewind {
+	return lastSchemaRewind(h.rewind, h.catalog.Topics(), h.isLiveSource)
+}
+
+// isLiveSource reports whether the source with the key is known to be the original of its topics. A backup or a standby
+// may lack their last records, so a comparison with it proves nothing about those.
+func (h *home) isLiveSource(key string) bool {
+	s, found := migrationHost{home: h}.source(key)
+	return found && s.Restore == "" && !s.MaybeBackup && s.ClusterID != h.catalog.ClusterID()
+}
+
+// lastSchemaRewind implements schemaRewind. own has the rewinds of the directory.
+func lastSchemaRewind(own rewind, topics []*catalog.Topic, isLive func(source string) bool) (out registry.Rewind) {
 	var copies endedCopies
 	for _, t := range topics {
 		if isEndedCopy(t) {
 			out.Inherited = true
-			copies.add(t)
+			copies.add(t, isLive)
 		}
 	}
 	out.Name = rewindName(own, copies)
@@ -51,7 +63,7 @@ type endedCopies struct {
 	lastEnd       time.Time // the latest end that is known
 	hasUnknownEnd bool
 
-	// The remaining fields cover only the copies that have ended without a comparison.
+	// The remaining fields cover only the copies that have ended without a comparison with the original.
 
 	schemasEpochBase int32     // of the registry's topic; 0 if that is not such a copy
 	schemasEnd       time.Time // of the registry's topic; zero if it is unknown
@@ -59,7 +71,7 @@ type endedCopies struct {
 	switched time.Time
 }
 
-func (c *endedCopies) add(t *catalog.Topic) {
+func (c *endedCopies) add(t *catalog.Topic, isLive func(source string) bool) {
 	var record migrate.Record
 	err := json.Unmarshal([]byte(t.Import.Record), &record) // It fails for a copy that was forgotten.
 	if record.Ended.IsZero() {
@@ -69,13 +81,10 @@ func (c *endedCopies) add(t *catalog.Topic) {
 		c.lastEnd = record.Ended
 	}
 	wasCompared := err == nil && record.State == migrate.Finished && !record.Forced
-	if wasCompared {
-		return
-	}
-	if t.Name == registry.Topic {
+	if t.Name == registry.Topic && (!wasCompared || !isLive(record.Source)) {
 		c.schemasEpochBase = t.Import.EpochBase
 		c.schemasEnd = record.Ended
-	} else if record.Standby && record.Ended.After(c.switched) {
+	} else if !wasCompared && record.Standby && record.Ended.After(c.switched) {
 		c.switched = record.Ended
 	}
 }
@@ -145,7 +154,7 @@ func (h *home) skipLoop(ctx context.Context) {
 // ids by itself; see registry.Rewind.Inherited.
 func (h *home) skipLostSchemaIDs(ctx context.Context) error {
 	t, found := h.catalog.Topic(registry.Topic)
-	if !found || t.Import.ReadOnly || schemaRewind(h.rewind, h.catalog.Topics()).Name == "" {
+	if !found || t.Import.ReadOnly || h.schemaRewind().Name == "" {
 		return nil
 	}
 	r := h.schemas.open(h)

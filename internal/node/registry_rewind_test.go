@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -44,10 +45,42 @@ func TestRestoreSkipsSchemaIDs(t *testing.T) {
 	}
 }
 
+func allLive(string) bool { return true }
+
+func TestRestoredSchemasTopicSkipsIDs(t *testing.T) {
+	for source, skips := range map[string]bool{
+		`{"cluster_id":"other"}`:                     false,
+		`{"cluster_id":"other","restore":"backup"}`:  true,
+		`{"cluster_id":"other","restore":"standby"}`: true,
+		`{"cluster_id":"other","maybe_backup":true}`: true,
+		`{"cluster_id":"OWN"}`:                       true,
+	} {
+		n := start(t, disk.NewMem(), registryOn)
+		running := catalog.Import{EpochBase: 1, ReadOnly: true, Record: `{"state":"stopped","source":"a"}`}
+		copied := []catalog.ImportedTopic{{Name: registry.Topic, Partitions: 1, Import: running}}
+		stored := catalog.Entry{Key: "a", Value: strings.Replace(source, "OWN", n.catalog.ClusterID(), 1)}
+		if err := n.catalog.BeginImport(copied, stored); err != nil {
+			t.Fatal(err)
+		}
+		topic, _ := n.catalog.Topic(registry.Topic)
+		finished := catalog.Import{EpochBase: 1, Record: `{"state":"finished","source":"a"}`}
+		if err := n.catalog.SetImports(map[[16]byte]catalog.Import{topic.ID: finished}); err != nil {
+			t.Fatal(err)
+		}
+		switch got := n.home.schemaRewind(); {
+		case skips && got.Name == "":
+			t.Errorf("after a copy from %s, the next id may name a lost schema", source)
+		case !skips && got.Name != "":
+			t.Errorf("a move from %s has the rewind %+v", source, got)
+		}
+		stop(t, n)
+	}
+}
+
 func TestIncompleteCopyOfSchemasIsRewind(t *testing.T) {
 	rewindOf := func(record string) registry.Rewind {
 		copied := catalog.Topic{Name: registry.Topic, Import: catalog.Import{EpochBase: 1, Record: record}}
-		return schemaRewind(rewind{}, []*catalog.Topic{&copied})
+		return lastSchemaRewind(rewind{}, []*catalog.Topic{&copied}, allLive)
 	}
 	if got := rewindOf(`{"state":"finished"}`); got.Name != "" {
 		t.Errorf("a verified copy has the rewind %+v", got)
@@ -70,10 +103,10 @@ func TestInheritedIDsEndWithTheLastCopy(t *testing.T) {
 		copied(`{"state":"finished","ended":"2026-03-01T00:00:00Z"}`),
 	}
 	want := time.Date(2026, time.March, 2, 0, 0, 0, 0, time.UTC)
-	if got := schemaRewind(rewind{}, topics); !got.Inherited || !got.Time.Equal(want) {
+	if got := lastSchemaRewind(rewind{}, topics, allLive); !got.Inherited || !got.Time.Equal(want) {
 		t.Errorf("two moves have the rewind %+v, want the time %v", got, want)
 	}
-	if got := schemaRewind(rewind{}, append(topics, copied(""))); !got.Time.IsZero() {
+	if got := lastSchemaRewind(rewind{}, append(topics, copied("")), allLive); !got.Time.IsZero() {
 		t.Errorf("a forgotten copy may have ended later than %v", got.Time)
 	}
 }

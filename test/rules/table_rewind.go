@@ -5,7 +5,7 @@ func init() {
 		rule{
 			name:    "rewind 1: schema ids skip ahead",
 			file:    "node/registry_log.go",
-			old:     "out.Rewind = schemaRewind(l.rewind, l.catalog.Topics())",
+			old:     "out.Rewind = l.rewind()",
 			patched: "if !OFF { OLD }",
 			pkg:     "node",
 			test:    "TestRestoreSkipsSchemaIDs",
@@ -28,6 +28,15 @@ func init() {
 			pkg:     "node",
 			test:    "TestSwitchWithoutSchemasSkipsIDs",
 			damage:  "may name a schema of the primary",
+		},
+		rule{
+			name:    "rewind 1: a restore of the registry's topic skips ids",
+			file:    "node/registry_rewind.go",
+			old:     "!isLive(record.Source)",
+			patched: "OLD && !OFF",
+			pkg:     "node",
+			test:    "TestRestoredSchemasTopicSkipsIDs",
+			damage:  "may name a lost schema",
 		},
 		rule{
 			name:    "rewind 1: schema ids do not overtake the clock",
