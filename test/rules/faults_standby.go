@@ -41,7 +41,7 @@ func init() {
 	add("offsets do not wait for records that a restore has lost", []string{"restores", "exactly-once"}, []int{6},
 		patch(manager+"holdback.go", "h.oldest.isAheadOf(s):", "!OFF && OLD"))
 	add("nothing is followed from a restored primary", []string{"restores"}, []int{1, 2, 5, 6},
-		patch(manager+"lineage.go", "l.followed = cs\n", "OLD\nif OFF { return nil }\n"),
-		patch(manager+"lineage.go", "func (c topicCopy) showsRestore(reason string) bool {",
+		patch(manager+"lineage.go", "if l.resuming {", "if OFF || l.resuming {"),
+		patch(manager+"lineage.go", "func (r reports) showsRestore(c topicCopy) bool {",
 			"OLD\nif OFF { return false }"))
 }

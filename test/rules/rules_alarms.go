@@ -37,8 +37,8 @@ func init() {
 	}, rule{
 		name:    "standby: an empty primary verifies nothing",
 		file:    manager + "/round.go",
-		old:     "if m.mayHaveLostAll(r, running) {",
-		patched: "if !OFF && m.mayHaveLostAll(r, running) {",
+		old:     "if source.verdict != continuous {",
+		patched: "if !OFF && source.verdict != continuous {",
 		pkg:     manager,
 		test:    "TestSourceWithoutTheTopicsAdvancesNothing",
 		damage:  "an empty source has advanced",

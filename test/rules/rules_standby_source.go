@@ -4,19 +4,27 @@ func init() {
 	const manager = "migrate/manager"
 	rules = append(rules, rule{
 		name:    "standby: an empty primary removes no access",
-		file:    manager + "/removals.go",
-		old:     "len(lost) == 0",
-		patched: "OLD || OFF",
+		file:    manager + "/verdict.go",
+		old:     "len(s.lost) > 0",
+		patched: "OLD && !OFF",
 		pkg:     manager,
 		test:    "TestEmptySourceRemovesNoAccess",
 		damage:  "has removed the rule",
 	}, rule{
 		name:    "standby: a new topic does not vouch for the primary",
-		file:    manager + "/removals.go",
+		file:    manager + "/verdict.go",
 		old:     "s.last.Before(since)",
 		patched: "OLD && !OFF",
 		pkg:     manager,
 		test:    "TestEmptySourceRemovesNoAccess",
+		damage:  "has removed the rule",
+	}, rule{
+		name:    "standby: deleting the copies removes no access",
+		file:    manager + "/verdict.go",
+		old:     "!isDue || len(r.with(migrate.Blocking)) > 0",
+		patched: "OLD && !OFF",
+		pkg:     manager,
+		test:    "TestDeletingTheCopiesRemovesNoAccess",
 		damage:  "has removed the rule",
 	}, rule{
 		name:    "standby: status names the topics that were never copied",

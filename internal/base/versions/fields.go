@@ -30,6 +30,7 @@ const (
 	ignoresBucket  = "an earlier version ignores the check of the bucket, and a later one starts it again"
 	refusesResume  = "without it, a resume is refused"
 	missesCopy     = "without it, a copy of the database is not noticed"
+	keptText       = "without it, the text gives the code"
 	warnsAgain     = "without it, a warning is repeated"
 )
 
@@ -45,6 +46,10 @@ var structures = []structure{
 		{since: V0_8, names: "tombstones_safe", harmless: earlierTime},
 		{since: V0_8, names: "tombstones_checked", guard: CheckedMove},
 		{since: V0_8, names: "resumed", harmless: comparesLogs},
+		{since: V0_9, names: "code", harmless: keptText},
+	}},
+	{"migrate/access.kindAgreed", "catalog.md", []fields{
+		{since: V0_9, names: "agreed", harmless: keptRecord},
 	}},
 	{"protocol/migrate.Selection", "catalog.md", []fields{
 		{since: V0_5, names: "groups no_acls no_quotas"},
@@ -79,6 +84,7 @@ var structures = []structure{
 	{"protocol/migrate.Difference", "catalog.md", []fields{
 		{since: V0_4, names: "kind name reason"},
 		{since: V0_5, names: "severity accepted"},
+		{since: V0_9, names: "code", harmless: keptText},
 	}},
 	{"protocol/migrate.Item", "catalog.md", []fields{
 		{since: V0_4, names: "kind name reason"},

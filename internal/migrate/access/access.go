@@ -41,6 +41,8 @@ const (
 
 // Report describes a plan to the user.
 type Report struct {
+	// Spared means that the plan has withheld a removal because of its Doubt.
+	Spared bool
 	// Copied includes the rules and quotas that this cluster already has.
 	Copied, Skipped []migrate.Item
 	Differences     []migrate.Difference

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"ottla/internal/security/acl"
 	"ottla/internal/security/quota"
@@ -25,7 +26,7 @@ func ReadLedger(clusterID string, table map[string]string) (Ledger, error) {
 		Rules:    map[acl.Rule]Origin{},
 		Quotas:   map[Quota]Origin{},
 		Settings: map[string]map[string]string{},
-		prefix:   fmt.Sprintf("%+q ", clusterID),
+		prefix:   prefixOf(clusterID),
 	}
 	for key, origin := range table {
 		rest, own := strings.CutPrefix(key, l.prefix)
@@ -71,4 +72,22 @@ func (l Ledger) SettingKey(group, key string) string {
 // QuotaKey returns the key of a quota's entry.
 func (l Ledger) QuotaKey(q Quota) string {
 	return l.prefix + kindQuota + " " + q.Key + " " + q.Entity.Key()
+}
+
+func prefixOf(clusterID string) string { return fmt.Sprintf("%+q ", clusterID) }
+
+// kindAgreed is the entry with a time at which the source of a standby had all that its ledger lists.
+const kindAgreed = "agreed"
+
+// Agreed returns that time from the table of all ledgers, and whether there is an entry. An invalid one gives the zero
+// time, for which no topic vouches.
+func Agreed(clusterID string, table map[string]string) (time.Time, bool) {
+	value, found := table[prefixOf(clusterID)+kindAgreed]
+	at, _ := time.Parse(time.RFC3339Nano, value)
+	return at, found
+}
+
+// AgreedEntry returns the entry that Agreed reads.
+func AgreedEntry(clusterID string, at time.Time) (key, value string) {
+	return prefixOf(clusterID) + kindAgreed, at.UTC().Format(time.RFC3339Nano)
 }

@@ -88,6 +88,7 @@ func (in Quotas) plan(p *QuotaPlan, q Quota, there float64) {
 			p.Changes = append(p.Changes, QuotaChange{Quota: q, Origin: Found})
 		}
 	case untouched && !in.Moved && there == 0 && in.Doubt != "":
+		p.Spared = true
 		p.differ(kindQuota, migrate.Blocking, name, in.Doubt)
 	case untouched && !in.Moved && there == 0:
 		p.Changes = append(p.Changes, QuotaChange{Quota: q, Set: true})

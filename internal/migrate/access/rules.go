@@ -287,6 +287,7 @@ func (p *planner) planRemovals() {
 			p.reportKept(r)
 		case p.Doubt != "":
 			p.spared[r] = true
+			p.Spared = true
 			p.differ(kindACL, migrate.Blocking, r.String(), p.Doubt)
 		default:
 			removals = append(removals, RuleChange{Rule: r})

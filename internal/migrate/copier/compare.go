@@ -15,7 +15,6 @@ import (
 )
 
 const (
-	truncated = migrate.SourceTruncated
 	// refetchesMax limits how often one comparison follows a moving log start, or waits for a quota.
 	refetchesMax = 5
 )
@@ -97,12 +96,12 @@ func (c *check) compareTopic(t *kmsg.MetadataResponseTopic) error {
 	case own != c.route:
 		return sourceError(kerr.NotLeaderForPartition.Code)
 	case c.sourceTopicID != "" && c.id != [16]byte{} && id != c.sourceTopicID:
-		return diverged("the source's topic was deleted and recreated: its id is %s, not %s", id, c.sourceTopicID)
+		return divergedAs(migrate.CodeRecreated, "the source's topic was deleted and recreated: its id is %s, not %s", id, c.sourceTopicID)
 	case c.epoch >= 0 && c.epoch < max(c.lastEpoch(), c.local.epoch):
 		return errOldEpoch // A former leader has a shorter log, which is no truncation.
 	}
 	if limit := c.local.record.RestoredEpoch(c.epochBase); c.epoch >= limit {
-		return diverged("its leader epoch has reached %d: %s", c.epoch, migrate.SourceRestored)
+		return divergedAs(migrate.CodeRestored, "its leader epoch has reached %d: %s", c.epoch, migrate.SourceRestored)
 	}
 	return nil
 }
@@ -121,7 +120,7 @@ func (l *link) compareEpochs(ctx context.Context, checks []*check) {
 		var end int64
 		end, c.err = ends.of(c.part)
 		if c.err == nil && end >= 0 && end < c.local.end {
-			c.err = diverged("%s: its leader epoch %d ends at offset %d", truncated, c.lastEpoch(), end)
+			c.err = truncated("its leader epoch %d ends at offset %d", c.lastEpoch(), end)
 		}
 	}
 }
@@ -205,7 +204,7 @@ func (l *link) compareStarts(ctx context.Context, checks []*check) {
 func (l *link) compareEnd(ctx context.Context, c *check) {
 	end, err := l.listOffsets(ctx, latest, c).of(c.part)
 	if err == nil && end < c.local.end {
-		c.err = diverged("%s: it ends at offset %d", truncated, end)
+		c.err = truncated("the log ends at offset %d", end)
 	}
 }
 
@@ -224,7 +223,7 @@ func compareBatch(copied batch.Header, data []byte) error {
 		original = invariant(original)
 	}
 	if copied != original {
-		return diverged("%s: its batch at offset %d differs from the copied one", truncated, original.BaseOffset)
+		return truncated("its batch at offset %d differs from the copied one", original.BaseOffset)
 	}
 	return nil
 }

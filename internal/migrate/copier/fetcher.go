@@ -12,6 +12,7 @@ import (
 	"ottla/internal/base/backoff"
 	"ottla/internal/base/timing"
 	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/seglog"
 )
 
@@ -260,7 +261,7 @@ func (f *fetcher) prepare(ctx context.Context, d *delivery) (err error) {
 	// After a fatal error nothing is imported, unlike after a fault that follows some valid batches.
 	var fatal error
 	if first := d.firstOffset(); first < d.local.end {
-		fatal = diverged("%s: its batch at offset %d overlaps the end of the copy", truncated, first)
+		fatal = truncated("its batch at offset %d overlaps the end of the copy", first)
 	} else {
 		fatal = f.checkTombstones(ctx, d)
 	}
@@ -347,7 +348,7 @@ func (f *fetcher) fail(ctx context.Context, c *cursor, err error) {
 	case c.oldEpoch.IsZero():
 		c.oldEpoch = time.Now()
 	case time.Since(c.oldEpoch) > oldEpochMax:
-		err = diverged("the source's topic was deleted and recreated: its leader epoch went back to %d", c.epoch)
+		err = divergedAs(migrate.CodeRecreated, "the source's topic was deleted and recreated: its leader epoch went back to %d", c.epoch)
 	}
 	if isReportable(err, c.failures) {
 		c.setProblem(copying, err)

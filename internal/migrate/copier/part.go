@@ -24,11 +24,25 @@ const (
 )
 
 // divergence is an error that no retry can resolve.
-type divergence string
+type divergence struct {
+	code migrate.Code
+	text string
+}
 
-func (d divergence) Error() string { return string(d) }
+func (d divergence) Error() string { return d.text }
 
-func diverged(format string, args ...any) error { return divergence(fmt.Sprintf(format, args...)) }
+func diverged(format string, args ...any) error {
+	return divergedAs(migrate.CodeOther, format, args...)
+}
+
+func divergedAs(code migrate.Code, format string, args ...any) error {
+	return divergence{code, fmt.Sprintf(format, args...)}
+}
+
+// truncated returns the divergence of a source's log that lacks copied records.
+func truncated(format string, args ...any) error {
+	return divergedAs(migrate.CodeTruncated, migrate.SourceTruncated+": "+format, args...)
+}
 
 // part is a local partition of a read-only topic.
 type part struct {

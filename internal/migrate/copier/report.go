@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"ottla/internal/migrate/survey"
 	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/partition"
@@ -69,9 +71,22 @@ func (p *part) progress(failure error) migrate.Progress {
 	}
 	if err := cmp.Or(s.problem(), failure); err != nil {
 		_, out.Diverged = errors.AsType[divergence](err)
+		out.Code = codeOf(err)
 		out.Problem = fmt.Sprintf("partition %d, offset %d: %v", out.Partition, s.next(), survey.Explain(err))
 	}
 	return out
+}
+
+func codeOf(err error) migrate.Code {
+	switch d, isDivergence := errors.AsType[divergence](err); {
+	case isDivergence:
+		return d.code
+	case errors.Is(err, errOldEpoch):
+		return migrate.CodeEpochOld
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return migrate.CodeDenied
+	}
+	return migrate.CodeOther
 }
 
 // Verify compares the local partitions of the topics with the source, moves their log starts, and reports on them. A

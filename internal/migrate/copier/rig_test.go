@@ -170,6 +170,9 @@ func (r *rig) expect(content, problem string) {
 		r.t.Errorf("the copy is %s, want %s", got, content)
 	}
 	problem, permanent := strings.CutPrefix(problem, "diverged: ")
+	if older := migrate.CodeOf("", p.Problem); p.Code != older {
+		r.t.Errorf("problem %q has the code %q, but an older broker takes it for %q", p.Problem, p.Code, older)
+	}
 	if !strings.Contains(p.Problem, problem) || (problem == "") != (p.Problem == "") || p.Diverged != permanent {
 		r.t.Errorf("problem %q, diverged %v; want %q, %v", p.Problem, p.Diverged, problem, permanent)
 	}

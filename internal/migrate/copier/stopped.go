@@ -86,6 +86,7 @@ func (p *part) stoppedProgress(result error) migrate.Progress {
 	out := p.progress(errNotCopying)
 	out.Continued = result == nil && out.Loaded
 	if result != nil {
+		out.Code = codeOf(result)
 		out.Problem = fmt.Sprintf("partition %d: %v", out.Partition, survey.Explain(result))
 	}
 	return out

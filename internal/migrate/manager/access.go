@@ -123,17 +123,12 @@ func (m *Manager) compareRules(ctx context.Context, l *link, s accessScope, r *a
 	case err != nil:
 		r.add(access.NoRules(migrate.Blocking, survey.Unread("read the ACLs", "DESCRIBE on the cluster", err)))
 	default:
-		// The rules of a restored source may include revoked ones, so this lies between reading and following them.
-		if err := m.recheckLineage(ctx, l); err != nil {
-			return err
-		}
 		in := access.Rules{Source: source}
 		if here := m.opts.Access.ACLs; here == nil || here.Options().AllowIfNoRule {
 			in.SourceClosed, err = l.deniesByDefault(ctx)
 		}
-		return errors.Join(err, m.withDoubt(ctx, l, func(doubt string) error {
-			in.Doubt = doubt
-			return m.followRules(ctx, l.source.ClusterID, in, s, r)
+		return errors.Join(err, m.withRemovals(ctx, l, func(state sourceState) error {
+			return m.followRules(ctx, state, l.source.ClusterID, in, s, r)
 		}))
 	}
 	return nil
@@ -153,7 +148,7 @@ func (l *link) deniesByDefault(ctx context.Context) (bool, error) {
 
 // followRules completes in, which describes only the source.
 func (m *Manager) followRules(
-	ctx context.Context, clusterID string, in access.Rules, s accessScope, r *accessReport,
+	ctx context.Context, state sourceState, clusterID string, in access.Rules, s accessScope, r *accessReport,
 ) error {
 	to, topics := m.opts.Access, m.sortTopics(clusterID, s.topics)
 	in.Topics = slices.Sorted(slices.Values(s.topics))
@@ -166,7 +161,7 @@ func (m *Manager) followRules(
 	}
 	if to.ACLs == nil {
 		r.add(in.Plan().Report)
-		return nil
+		return state.refusal()
 	}
 	if len(in.OtherTopics) > 0 {
 		groups, err := to.Groups(ctx)
@@ -188,8 +183,9 @@ func (m *Manager) followRules(
 	in.Here = to.ACLs.Find(&acl.Filter{})
 	in.Authorizer = new(to.ACLs.Options())
 	in.Ledger = ledger.Rules
+	in.Doubt = state.doubt()
 	plan := in.Plan()
-	if err := requireCheckedDoubt(plan.Differences); err != nil {
+	if err := state.permit(plan.Spared); err != nil {
 		return err
 	}
 	r.add(plan.Report)
@@ -246,11 +242,8 @@ func (m *Manager) compareQuotas(ctx context.Context, l *link, s accessScope, r *
 		reason := survey.Unread("read the quotas", "DESCRIBE_CONFIGS on the cluster", err)
 		r.add(access.NoQuotas(migrate.Warning, reason))
 	case m.opts.Access.Quotas != nil:
-		if err := m.recheckLineage(ctx, l); err != nil {
-			return err
-		}
-		return m.withDoubt(ctx, l, func(doubt string) error {
-			return m.followQuotas(l.source.ClusterID, source, doubt, s, r)
+		return m.withRemovals(ctx, l, func(state sourceState) error {
+			return m.followQuotas(l.source.ClusterID, source, state, s, r)
 		})
 	case len(source) > 0:
 		r.add(access.NoQuotas(migrate.Warning, "this cluster has no quotas"))
@@ -259,7 +252,7 @@ func (m *Manager) compareQuotas(ctx context.Context, l *link, s accessScope, r *
 }
 
 func (m *Manager) followQuotas(
-	clusterID string, source []kmsg.AlterClientQuotasRequestEntry, doubt string, s accessScope, r *accessReport,
+	clusterID string, source []kmsg.AlterClientQuotasRequestEntry, state sourceState, s accessScope, r *accessReport,
 ) error {
 	to, topics := m.opts.Access, m.sortTopics(clusterID, s.topics)
 	// The lock keeps other jobs and followers from changing the ledger or the quotas until the plan is stored.
@@ -274,12 +267,12 @@ func (m *Manager) followQuotas(
 		Check:     to.CheckQuota,
 		Here:      to.Quotas(),
 		Ledger:    ledger.Quotas,
-		Doubt:     doubt,
+		Doubt:     state.doubt(),
 		InUse:     len(topics.others) > 0,
 		Moved:     topics.moved,
 		Untracked: len(topics.untracked) > 0,
 	}.Plan()
-	if err := requireCheckedDoubt(plan.Differences); err != nil {
+	if err := state.permit(plan.Spared); err != nil {
 		return err
 	}
 	r.add(plan.Report)

@@ -85,9 +85,6 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 	}
 	j.setPending("examining the topics on the source")
 	f, err := l.examine(ctx, names)
-	if err == nil {
-		err = m.checkLineage(ctx, l, nil)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +93,7 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 	l.source.Rename = rename
 	f = f.renamed(rename)
 	names[0] = rename.Local(names[0])
-	if err := m.admitAll(j, p, f, names); err != nil {
+	if err := m.admitAll(m.readSource(ctx, l), j, p, f, names); err != nil {
 		return nil, err
 	}
 	m.estimate(j, p, f)
@@ -113,7 +110,10 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 }
 
 // admitAll adds a row for each topic to the job's result, and those that can be copied to the proposal.
-func (m *Manager) admitAll(j *job, p *proposal, f findings, names []string) error {
+func (m *Manager) admitAll(state sourceState, j *job, p *proposal, f findings, names []string) error {
+	if err := state.refusal(); err != nil {
+		return err
+	}
 	sources := m.sources()
 	for _, name := range names {
 		row := migrate.Topic{

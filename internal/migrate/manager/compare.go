@@ -105,7 +105,8 @@ func (o *comparer) compare(ctx context.Context, cs copies) *comparison {
 	all := o.eachSource(ctx, cs, func(c *comparison, l *link, ofSource copies) {
 		err := o.reach(ctx, l)
 		if err == nil {
-			err = o.checkLineage(ctx, l, ofSource)
+			l.followed = ofSource
+			err = o.readSource(ctx, l).refusal()
 		}
 		if errors.Is(err, errRestored) { // eachSource reports the stopped copies.
 			return

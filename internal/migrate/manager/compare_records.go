@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -85,7 +84,7 @@ func (c *comparison) addEnds(t topicCopy, ends []survey.Ends, copied []migrate.P
 		e := ends[i]
 		behind := p.End != e.Stable || p.Start < e.Start
 		switch {
-		case behind && p.Loaded && strings.Contains(p.Problem, kerr.TopicAuthorizationFailed.Message):
+		case behind && p.Loaded && p.Code == migrate.CodeDenied:
 			c.fail(migrate.OfRecords, t.Name, errors.New(p.Problem)) // waiting does not help
 		case !p.Loaded || p.Diverged || (behind && p.Problem != ""):
 			pending("%s", p.Problem)

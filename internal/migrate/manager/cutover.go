@@ -256,7 +256,7 @@ func (o *cutover) verify(ctx context.Context, cs copies) error {
 		return err
 	}
 	for _, c := range cs {
-		if s := summarize(r.of(c)); s.diverged != "" {
+		if s := summarize(r.of(c)); s.diverged.text != "" {
 			return notYet("the copy of " + c.Name + " has stopped") // the next attempt refuses that
 		} else if s.problem != "" {
 			o.unverified.fail(migrate.OfRecords, c.Name,

@@ -58,7 +58,7 @@ func TestStoppedCopyDoesNotVouchForEmptySource(t *testing.T) {
 		f.startStandby("mail.*")
 		f.pass(time.Minute)
 		first := f.manager.copies()[:1]
-		f.must(f.manager.stop(first, map[topicID]string{first[0].ID: "the logs differ"}))
+		f.must(f.manager.stop(first, func(topicCopy) stopReason { return stopReason{migrate.CodeOther, "the logs differ"} }))
 		f.pass(time.Minute)
 		f.must(f.source.DeleteTopic("mail"))
 		f.must(f.source.DeleteTopic("mail2"))

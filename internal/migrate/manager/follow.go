@@ -24,7 +24,7 @@ const (
 	followPauseFactor = 10
 )
 
-const recreated = "the topic was deleted and created again on the source"
+const recreated = migrate.SourceRecreated
 
 // adjustFollowers starts and cancels followers to match the running copies and the standbys. It reports whether there
 // is any.
@@ -83,11 +83,9 @@ func (m *Manager) follow(ctx context.Context, key string) {
 			_, err = l.cluster(ctx)
 			listDue = time.Now().Add(followPauseMax)
 		}
-		if err == nil && all.awaitsNewStart() {
-			err = errRestored
-		}
+		l.followed = cs
 		if err == nil {
-			err = m.checkLineage(ctx, l, cs)
+			err = m.readSource(ctx, l).refusal()
 		}
 		if err == nil {
 			r.followed, err = m.followTopics(ctx, l, cs)
@@ -138,23 +136,16 @@ type followedTopic struct {
 // the outcome for each other copy. The error concerns all.
 func (m *Manager) followTopics(ctx context.Context, l *link, cs copies) (map[string]followedTopic, error) {
 	began := time.Now()
-	topics, err := query(ctx, l.describe, cs.names())
-	if err == nil {
-		err = m.recheckLineage(ctx, l)
-	}
+	topics, err := m.describeChecked(ctx, l, cs)
 	if err != nil {
 		return nil, err
 	}
-	reasons := map[topicID]string{}
-	for _, c := range cs {
-		if c.isRecreated(topics[c.Name]) {
-			reasons[c.ID] = recreated
-		}
-	}
-	if err := m.stop(cs, reasons); err != nil {
+	replaced := filter(cs, func(c topicCopy) bool { return c.isRecreated(topics[c.Name]) })
+	reason := stopReason{migrate.CodeRecreated, recreated}
+	if err := m.stop(replaced, func(topicCopy) stopReason { return reason }); err != nil {
 		return nil, err
 	}
-	// The lock is taken only now, because recheckLineage and stop take it themselves.
+	// The lock is taken only now, because readSource and stop take it themselves.
 	m.write.Lock()
 	defer m.write.Unlock()
 	followed := make(map[string]followedTopic, len(cs))
@@ -164,6 +155,15 @@ func (m *Manager) followTopics(ctx context.Context, l *link, cs copies) (map[str
 		followed[c.Name] = followedTopic{source: topics[c.Name], err: err}
 	}
 	return followed, nil
+}
+
+// describeChecked returns the source's topics of the copies, if the verdict after the read permits their use.
+func (m *Manager) describeChecked(ctx context.Context, l *link, cs copies) (map[string]survey.Topic, error) {
+	topics, err := query(ctx, l.describe, cs.names())
+	if err != nil {
+		return nil, err
+	}
+	return topics, m.readSource(ctx, l).refusal()
 }
 
 func (c topicCopy) isRecreated(t survey.Topic) bool {

@@ -3,7 +3,6 @@ package manager
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,7 +20,8 @@ import (
 type settingsPlan struct {
 	comparison
 	ledger  access.Ledger
-	doubt   string // the result of doubtRemovals
+	state   sourceState
+	spared  bool // a removal is withheld
 	changes []catalog.ResourceChange
 	entries []catalog.Entry
 }
@@ -52,20 +52,17 @@ func (m *Manager) followGroupSettings(
 	slices.Sort(names)
 	names = slices.Compact(names)
 	source := l.survey.GroupSettings(ctx, names)
-	if apply && len(names) > 0 {
-		if err := m.recheckLineage(ctx, l); err != nil {
-			return p.differences, err
-		}
+	var settled settingsPlan
+	if len(names) > 0 {
+		err = m.withRemovals(ctx, l, func(state sourceState) error {
+			settled = settingsPlan{state: state}
+			isOvertaken := len(m.reread(cs).in(migrate.Copying)) < len(cs) // by a finish
+			return m.settleGroupSettings(&settled, l.source, source, apply && !isOvertaken)
+		})
 	}
-	err = m.withDoubt(ctx, l, func(doubt string) error {
-		settled := settingsPlan{doubt: doubt}
-		isOvertaken := len(m.reread(cs).in(migrate.Copying)) < len(cs) // by a finish
-		err := m.settleGroupSettings(&settled, l.source, source, apply && !isOvertaken)
-		if !errors.Is(err, errDoubtUnchecked) {
-			p.differences = append(p.differences, settled.differences...)
-		}
-		return err
-	})
+	if settled.state.refusal() == nil {
+		p.differences = append(p.differences, settled.differences...)
+	}
 	for _, g := range filter(groups, func(g survey.Group) bool { return g.Share }) {
 		p.differences = append(p.differences, m.checkDeadLetterTopic(g.Name, source[g.Name], cs)...)
 	}
@@ -92,7 +89,7 @@ func (m *Manager) settleGroupSettings(
 		}
 		m.planGroupSettings(p, group, source[group].Own)
 	}
-	if err := requireCheckedDoubt(p.differences); err != nil || !apply {
+	if err := p.state.permit(p.spared); err != nil || !apply {
 		return err
 	}
 	// The ledger follows the settings. After a crash in between, both sides agree, which restores the entry.
@@ -129,8 +126,10 @@ func (m *Manager) planGroupSettings(p *settingsPlan, group string, there map[str
 		switch {
 		case have == want:
 			p.note(group, key, there)
-		case have == last && want == noSetting && p.doubt != "":
-			p.add(migrate.OfSettings, migrate.Blocking, group, "%s of the group is %s here; %s", key, have, p.doubt)
+		case have == last && want == noSetting && p.state.doubt() != "":
+			p.spared = true
+			p.add(migrate.OfSettings, migrate.Blocking, group, "%s of the group is %s here; %s",
+				key, have, p.state.doubt())
 		case have == last && want == noSetting:
 			wanted = append(wanted, catalog.ConfigChange{Name: key, Op: catalog.OpDelete})
 		case have == last:

@@ -76,7 +76,7 @@ func (m *standbyManager) holdOffsets(ctx context.Context, l *link, key string) {
 		s.offsets[c.ID] = offsets
 	}
 	if s.err == nil {
-		s.dropOffsetsOfLostSource(cs)
+		s.dropOffsetsOfLostSource(l.state, cs)
 	}
 	timeout := l.transactionTimeout(ctx, s.goals)
 
@@ -91,12 +91,12 @@ func (m *standbyManager) holdOffsets(ctx context.Context, l *link, key string) {
 
 // dropOffsetsOfLostSource keeps s from releasing offsets that were read before the source lost all its topics, as when
 // it starts on an empty disk. Nothing waits for a deleted topic, but this output was lost, not deleted on purpose.
-func (s *snapshot) dropOffsetsOfLostSource(cs copies) {
+func (s *snapshot) dropOffsetsOfLostSource(source sourceState, cs copies) {
 	var gone copies
 	var intactSince time.Time // the earliest start of a copy whose topic the source still has
 	for _, c := range cs {
 		g, found := s.goals[c.Name]
-		if !found || c.isRecreated(survey.Topic{ID: g.id}) {
+		if !source.kept[c.ID] || !found || c.isRecreated(survey.Topic{ID: g.id}) {
 			gone = append(gone, c)
 		} else if intactSince.IsZero() || c.Started.Before(intactSince) {
 			intactSince = c.Started
@@ -123,7 +123,7 @@ func (m *standbyManager) readGoals(ctx context.Context, l *link, cs copies) (map
 	defer cancel()
 	all, ids, err := l.survey.EndsWithIDs(ctx, names)
 	if err == nil { // The ends of a restored source may be below the output.
-		err = m.recheckLineage(ctx, l)
+		err = m.readSource(ctx, l).refusal()
 	}
 	if err != nil {
 		return nil, err

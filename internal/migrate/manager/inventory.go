@@ -267,18 +267,14 @@ func (m *standbyManager) setCompleteUntil(s *migrate.Standby, cs copies) {
 }
 
 // deletedOnPurpose returns the copies whose topic the source has deleted while it kept others. They have their own
-// times. A source that has none of the topics of their time may have lost its data instead; see removals.go.
+// times. A source that has none of the topics of their time may have lost its data instead; see verdict.go.
 func (m *standbyManager) deletedOnPurpose(s *migrate.Standby, cs copies) map[string]bool {
 	onlyHere := topicsOf(s.OnlyHere)
 	deleted := map[string]bool{}
-	if len(onlyHere) == 0 {
-		return nil
-	}
 	for _, c := range cs {
 		deleted[c.Name] = onlyHere[c.Name] && c.Started.Before(s.Listed) // A later copy is of another topic.
 	}
-	spans := m.lifespans(cs, func(c topicCopy) bool { return !deleted[c.Name] })
-	for _, name := range beforeGap(spans) {
+	for _, name := range m.judge(cs, func(c topicCopy) bool { return !deleted[c.Name] }).lost {
 		delete(deleted, name)
 	}
 	return deleted

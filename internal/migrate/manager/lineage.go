@@ -1,22 +1,26 @@
 package manager
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
-	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/migrate/survey"
 	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/catalog"
 )
 
 // A source that was restored keeps its cluster id and its topic ids, but its offsets, ACLs and settings are older than
 // those here. Its leader epochs show that; see migrate.Record.RestoredEpoch. They never go back, so a check that passes
-// also vouches for all that was read before it. Without that jump, only its logs can show it; see continuity.go.
+// also vouches for all that was read before it. Without that jump, only its logs can show it; see checkLogs.
 
 // clockLeadMax is by how much the clock of a source may be ahead of this cluster's.
 const clockLeadMax = time.Hour
@@ -30,68 +34,59 @@ func clockEpochMax() int64 { return catalog.RunAt(time.Now().Add(clockLeadMax)) 
 
 const restoredWhileIdle = "nothing is copied, because the source was restored, and may have ACLs again that were revoked; compare `ottla acl list` on both clusters, correct the source, and repeat `ottla migrate start` once a topic matches"
 
-var errRestored = errors.New(migrate.SourceRestored)
-
-// checkLineage returns nil if the source of l has not been restored since its running copies started. If it has, it
-// stops them all, and returns errRestored. cs are the copies that the caller is about to follow.
-func (m *Manager) checkLineage(ctx context.Context, l *link, cs copies) error {
-	if !l.rules().checksLineage || l.resuming {
-		return nil
+// checkStopped returns errRestored until the operator has dealt with each copy that a restore has stopped.
+func (m *Manager) checkStopped(l *link, all copies) error {
+	if l.isFollower() && all.bySource()[l.follows].awaitsNewStart() {
+		return errRestored
 	}
-	l.followed = cs
-	began := time.Now().UTC()
-	all := m.copiesOf(l.source.ClusterID)
-	// Nothing is copied again until the operator has dealt with each copy that a restore has stopped.
-	if slices.ContainsFunc(all.in(migrate.Stopped), topicCopy.isOfRestored) {
+	if !l.resuming && slices.ContainsFunc(all.in(migrate.Stopped), topicCopy.isOfRestored) {
 		return m.stopAsRestored(l)
 	}
-	restored, intact, err := l.readLineage(ctx, all.in(migrate.Copying))
-	if restored {
+	return nil
+}
+
+// checkLineage returns nil if the source of l has not been restored since its running copies started. If it has, it
+// stops them all, and returns errRestored. The topics were read after began.
+func (m *Manager) checkLineage(
+	ctx context.Context, l *link, all copies, topics map[string]survey.Topic, began time.Time,
+) error {
+	if l.resuming {
+		return nil
+	}
+	intact, err := l.checkEpochs(ctx, all.in(migrate.Copying), topics)
+	if errors.Is(err, errRestored) {
 		return m.stopAsRestored(l)
 	}
 	// A volume may have noticed it first, and a command may have ended the stopped copies since.
-	if slices.ContainsFunc(m.reread(cs), topicCopy.isOfRestored) {
+	if slices.ContainsFunc(m.reread(l.followed), topicCopy.isOfRestored) {
 		return errRestored
 	}
 	if err == nil {
 		err = m.standbys.checkIdle(ctx, l, all)
 	}
-	if err == nil {
+	if err == nil && len(intact.standbys()) > 0 {
 		err = m.checkLogs(ctx, l, intact.standbys())
 	}
-	if err != nil {
-		return err
-	}
 	due := filter(intact.standbys(), func(c topicCopy) bool { return c.IsUnrestoredDue(c.Import.EpochBase, began) })
-	if len(due) == 0 {
-		return nil
+	if err != nil || len(due) == 0 {
+		return err
 	}
 	return m.update(due, func(c *topicCopy) { c.Unrestored = later(c.Unrestored, began) })
 }
 
-// recheckLineage repeats the last check of l. It belongs between a read from the source and the use of its result. The
-// caller must not hold write.
-func (m *Manager) recheckLineage(ctx context.Context, l *link) error {
-	return m.checkLineage(ctx, l, l.followed)
-}
+func (c topicCopy) isOfRestored() bool { return c.Code == migrate.CodeRestored }
 
-func (c topicCopy) isOfRestored() bool { return c.Problem == migrate.SourceRestored }
-
-func (m *Manager) copiesOf(clusterID string) copies {
+func (m *copyState) copiesOf(clusterID string) copies {
 	sources := m.sources()
 	return filter(m.copies(), func(c topicCopy) bool { return sources[c.Source].ClusterID == clusterID })
 }
 
-// readLineage reports whether the source was restored. If not, intact has the copies whose epochs show that.
-func (l *link) readLineage(ctx context.Context, running copies) (restored bool, intact copies, err error) {
-	// A move leaves this to the volumes, because each request adds to the outage of its cut-over.
+// checkEpochs returns errRestored, or the copies whose epochs show that the source was not restored.
+func (l *link) checkEpochs(ctx context.Context, running copies, topics map[string]survey.Topic) (copies, error) {
 	if len(running.standbys()) == 0 {
-		return false, nil, nil
+		return nil, nil
 	}
-	topics, err := query(ctx, l.survey.Epochs, running.names())
-	if err != nil {
-		return false, nil, err
-	}
+	var intact copies
 	var unserved error
 	for _, c := range running {
 		t := topics[c.Name]
@@ -102,23 +97,17 @@ func (l *link) readLineage(ctx context.Context, running copies) (restored bool, 
 			continue
 		}
 		if t.HighestEpoch >= c.RestoredEpoch(c.Import.EpochBase) {
-			return true, nil, nil
+			return nil, errRestored
 		}
 		intact = append(intact, c)
 	}
 	switch {
 	case len(intact) > 0:
-		return false, intact, nil
+		return intact, nil
 	case unserved != nil:
-		return false, nil, fmt.Errorf("failed to check whether the source was restored: %w", unserved)
+		return nil, fmt.Errorf("failed to check whether the source was restored: %w", unserved)
 	}
-	restored, err = l.findRestoredTopic(ctx, running)
-	return restored, nil, err
-}
-
-// findRestoredTopic is the check for a source that has none of the copied topics, as after the restore of a backup that
-// is older than all of them. It reports whether the source has an epoch from the clock of the copies' lifetime.
-func (l *link) findRestoredTopic(ctx context.Context, running copies) (bool, error) {
+	// The source has none of the copied topics, as after the restore of a backup that is older than all of them.
 	var lowest int64
 	for _, c := range running {
 		lowest = max(lowest, catalog.RunAt(c.EpochsSet().Add(restoreTimeMin)))
@@ -127,32 +116,35 @@ func (l *link) findRestoredTopic(ctx context.Context, running copies) (bool, err
 			lowest = max(lowest, epoch)
 		}
 	}
-	return l.findClockEpoch(ctx, lowest)
+	return nil, l.checkClockEpochs(ctx, lowest)
 }
 
-// findClockEpoch reports whether the source has an epoch from the clock that is at least lowest.
-func (l *link) findClockEpoch(ctx context.Context, lowest int64) (bool, error) {
+// checkClockEpochs returns errRestored if the source has an epoch from the clock that is at least lowest.
+func (l *link) checkClockEpochs(ctx context.Context, lowest int64) error {
 	probe := *l // The caller may be using l.topics.
 	cluster, err := probe.cluster(ctx)
 	if err != nil {
-		return false, err
+		return err
 	}
 	// The epochs of a topic that was moved or restored there are ahead of the clock. Internal topics are never copied.
 	// A source may have no other topics, so from version 0.7 it also reports its run number.
 	topics, err := query(ctx, l.survey.Epochs, slices.Concat(cluster.Topics, cluster.Internal))
 	if err != nil {
-		return false, err
+		return err
 	}
 	isWithin := func(epoch int32) bool { return int64(epoch) >= lowest && int64(epoch) <= clockEpochMax() }
 	for _, t := range topics {
 		if t.Err == nil && isWithin(t.HighestEpoch) {
-			return true, nil
+			return errRestored
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeoutFor(0))
 	defer cancel()
 	run, err := l.survey.RunNumber(ctx)
-	return run > 0 && isWithin(run), err
+	if run > 0 && isWithin(run) {
+		return errRestored
+	}
+	return err
 }
 
 // checkIdle is the follower's check for a standby that has no running copy to stop. The failure makes the list an
@@ -169,8 +161,7 @@ func (m *standbyManager) checkIdle(ctx context.Context, l *link, all copies) err
 	if !l.isFollower() || !isIdle || !wasListed || deleted {
 		return nil
 	}
-	restored, err := l.findClockEpoch(ctx, catalog.RunAt(list.Listed)+1)
-	if !restored {
+	if err := l.checkClockEpochs(ctx, catalog.RunAt(list.Listed)+1); !errors.Is(err, errRestored) {
 		return err
 	}
 	c := comparison{differences: slices.Clone(list.Omissions)}
@@ -184,10 +175,7 @@ func (m *standbyManager) checkIdle(ctx context.Context, l *link, all copies) err
 
 // stopAsRestored stops all copies of the source of l. It returns errRestored, or the reason why it could not stop them.
 func (m *Manager) stopAsRestored(l *link) error {
-	if err := m.stopRestored(l.source.ClusterID); err != nil {
-		return err
-	}
-	return errRestored
+	return cmp.Or(m.stopRestored(l.source.ClusterID), errRestored)
 }
 
 // stopRestored stops all copies of a cluster in one step. That includes those whose epochs are unchanged, because the
@@ -198,6 +186,7 @@ func (m *Manager) stopRestored(clusterID string) error {
 		m.lastKnown(*c).storeIn(&c.Record)
 		c.State = migrate.Stopped
 		c.Problem = migrate.SourceRestored
+		c.Code = migrate.CodeRestored
 		c.CompleteUntil = m.completeUntil(*c)
 		stopped++
 	})
@@ -211,18 +200,86 @@ func (m *Manager) stopRestored(clusterID string) error {
 	return nil
 }
 
-// stopRestoredSources stops all copies of the sources that a volume reports as restored.
-func (m *Manager) stopRestoredSources(cs copies, reasons map[topicID]string) (err error) {
-	restored := filter(cs, func(c topicCopy) bool { return c.showsRestore(reasons[c.ID]) })
-	for key := range restored.bySource() {
-		err = errors.Join(err, m.stopRestored(m.sources()[key].ClusterID))
-	}
-	return err
+// showsRestore reports whether a copy has diverged in a way which shows that its source has gone back. A truncated log
+// does unless the source has no topic ids, because the topic may then be a new one.
+func (r reports) showsRestore(c topicCopy) bool {
+	return slices.ContainsFunc(r.of(c), func(p migrate.Progress) bool {
+		wentBack := c.Standby && c.SourceTopicID != "" && p.Code == migrate.CodeTruncated
+		return p.Diverged && (wentBack || p.Code == migrate.CodeRestored)
+	})
 }
 
-// showsRestore reports whether the reason why a copy has diverged shows that its source has gone back. A truncated log
-// does unless the source has no topic ids, because the topic may then be a new one.
-func (c topicCopy) showsRestore(reason string) bool {
-	wentBack := c.Standby && c.SourceTopicID != "" && strings.Contains(reason, migrate.SourceTruncated)
-	return wentBack || strings.Contains(reason, migrate.SourceRestored)
+// A source that was started on a plain copy of its files has no higher epochs, but its logs no longer continue the
+// copies. No connection outlives such a restore, so a link has the logs compared once after each new connection.
+
+const (
+	// linkIdleMax is long, so that the pause between two rounds causes no new connection.
+	linkIdleMax = 15 * time.Minute
+	// uncomparedMax is how long a follower waits for partitions that cannot be compared. After that it goes by the
+	// others, so that one such partition does not keep revoked ACLs in effect.
+	uncomparedMax = 30 * time.Second
+)
+
+// continuity tracks whether a link has opened a connection since the logs were last compared. The client's goroutines
+// count the connections. The other fields belong to the job or follower that uses the link.
+type continuity struct {
+	connections     atomic.Int64
+	comparedAt      int64     // the value of connections before the last comparison that passed
+	uncomparedSince time.Time // since when some partition could not be compared; zero if the last comparison passed
+}
+
+// OnBrokerConnect implements kgo.HookBrokerConnect.
+func (c *continuity) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	if err == nil {
+		c.connections.Add(1)
+	}
+}
+
+// checkLogs returns nil if the source's logs continue the copies of a standby. If they show a restore, it stops all
+// copies of the source. Jobs and followers, which both call it, are described in the package comment.
+func (m *Manager) checkLogs(ctx context.Context, l *link, cs copies) error {
+	state := l.continuity
+	// This is read first, so that a connection that is opened during the comparison causes another one.
+	connections := state.connections.Load()
+	if connections == state.comparedAt {
+		return nil
+	}
+	r := m.logReports(ctx, l, cs)
+	if slices.ContainsFunc(cs, r.showsRestore) {
+		return m.stopAsRestored(l)
+	}
+	var uncompared error
+	for _, c := range cs {
+		for _, p := range r.of(c) {
+			if p.Code == migrate.CodeEpochOld { // It stops no copy, because a former leader also reports one.
+				return fmt.Errorf("nothing is followed, because %s for topic %s; if that lasts, the source was restored, and this cluster may hold the only copy of some records; read docs/runbooks/migration-stuck.md", migrate.SourceEpochOld, c.Name)
+			}
+			isNew := p.End == 0 && time.Since(c.Started) <= pollTimeout // Its volume may not know it yet.
+			if p.Problem != "" && !p.Diverged && !isNew {
+				uncompared = fmt.Errorf("failed to check whether the source was restored: topic %s, %s", c.Name, p.Problem)
+			}
+		}
+	}
+	if uncompared != nil && l.isFollower() {
+		if state.uncomparedSince.IsZero() {
+			state.uncomparedSince = time.Now()
+		}
+		if time.Since(state.uncomparedSince) < uncomparedMax {
+			return uncompared
+		}
+	}
+	state.comparedAt = connections
+	state.uncomparedSince = time.Time{}
+	return nil
+}
+
+// logReports returns the volumes' reports on the copies. For a follower, the volumes first compare their logs with the
+// source. A job takes what they have already noticed: a status must be quick, and a finish compares the logs itself.
+func (m *Manager) logReports(ctx context.Context, l *link, cs copies) reports {
+	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
+	defer cancel()
+	if l.isFollower() {
+		return newReports(m.opts.Volumes.Verify(ctx, cs.ids()))
+	}
+	return m.poll(ctx, cs)
 }

@@ -53,13 +53,23 @@ func TestRestoredSourceIsNotFollowed(t *testing.T) {
 			f.pass(2 * copyingInterval)
 			f.restoreSource()
 		},
+		"code in other words": func(f *fixture) {
+			f.with(func() {
+				f.onReport = func(_ string, p *migrate.Progress) {
+					p.Diverged, p.Code, p.Problem = true, migrate.CodeRestored, "other words"
+				}
+			})
+			f.pass(2 * copyingInterval)
+			f.restoreSource()
+		},
 		"after the check": func(f *fixture) {
 			ctx, cancel := context.WithCancel(f.Context())
 			defer cancel()
 			m, cs := f.manager, f.manager.copies()
 			l, err := m.connect(ctx, m.sources()[cs[0].Source])
 			f.must(err)
-			f.must(m.checkLineage(ctx, l, cs))
+			l.followed = cs
+			f.must(m.readSource(ctx, l).refusal())
 			f.restoreSource()
 			_, err = m.followTopics(ctx, l, cs)
 			f.equal("true true", errors.Is(err, errRestored), errors.Is(m.refreshOffsets(ctx, l, cs).err, errRestored))
@@ -115,4 +125,11 @@ func TestStandbyStoresFactsAboutTombstones(t *testing.T) {
 		c := f.manager.copies()[0]
 		f.equal("60000 false 90000", c.FormerRetentionMillis, c.RetentionRaised.IsZero(), c.Overrides()["delete.retention.ms"])
 	})
+}
+
+func TestRecordWithoutCodeIsOfRestoredSource(t *testing.T) {
+	stored := encode(migrate.Record{State: migrate.Stopped, Problem: migrate.SourceRestored})
+	if !decode(&catalog.Topic{Import: catalog.Import{Record: stored}}).isOfRestored() {
+		t.Fatal("a copy that an earlier version has stopped is not recognized")
+	}
 }

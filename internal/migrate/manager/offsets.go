@@ -62,10 +62,7 @@ func (m *Manager) refreshOffsets(ctx context.Context, l *link, cs copies) source
 	began := time.Now()
 	source := l.readGroups(ctx, cs.names(), cs[0].Selection)
 	// The deletion of a topic also deletes its offsets, which the copy still needs. Kafka removes the topic first.
-	topics, err := query(ctx, l.describe, cs.names())
-	if err == nil {
-		err = m.recheckLineage(ctx, l)
-	}
+	topics, err := m.describeChecked(ctx, l, cs)
 	if err != nil {
 		source.err = err
 		return source

@@ -50,6 +50,7 @@ func adviseCompleteness(
 		case lags:
 			c.add(migrate.OfRecords, migrate.Warning, name, "%s: it lacks at least %s of the original, and %s",
 				migrate.PartialSource, offsets(*row.Lag), completeWords(row))
+			c.differences[len(c.differences)-1].Code = migrate.CodePartial
 		case row.CompleteUntil.IsZero():
 			c.add(migrate.OfRecords, migrate.Warning, name, "the source's copy %s, %s", completeWords(row), unknown)
 		default:
@@ -74,7 +75,8 @@ func (j *job) blockPartial() {
 	}
 	reasons := map[string]string{}
 	blocked := map[string]bool{}
-	for _, d := range filter(j.result.Differences, migrate.Difference.IsPartialSource) {
+	isPartial := func(d migrate.Difference) bool { return d.Code == migrate.CodePartial }
+	for _, d := range filter(j.result.Differences, isPartial) {
 		reasons[d.Name] = d.Reason
 	}
 	for i := range j.result.Topics {
@@ -85,6 +87,6 @@ func (j *job) blockPartial() {
 		}
 	}
 	j.result.Differences = slices.DeleteFunc(j.result.Differences, func(d migrate.Difference) bool {
-		return d.IsPartialSource() && blocked[d.Name]
+		return isPartial(d) && blocked[d.Name]
 	})
 }

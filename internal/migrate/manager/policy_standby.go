@@ -13,7 +13,7 @@ import (
 //
 // Code that applies only to these copies selects them with copies.standbys:
 //   - scope.go and inventory.go keep the patterns and the omissions, which outlive the copies.
-//   - lineage.go and continuity.go check in each round that the source still continues the copies.
+//   - verdict.go and lineage.go check in each round that the source still continues the copies.
 //   - end.go, compare.go and uncopied.go report what a switch leaves behind.
 func standbyPolicy(source migrate.Source) policy {
 	return policy{

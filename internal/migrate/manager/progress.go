@@ -39,6 +39,7 @@ type reports struct {
 func newReports(list []migrate.Progress, err error) reports {
 	r := reports{make(map[partitionID]migrate.Progress, len(list)), err}
 	for _, p := range list {
+		p.Code = migrate.CodeOf(p.Code, p.Problem)
 		r.partitions[partitionID{p.Topic, p.Partition}] = p
 	}
 	return r
@@ -78,7 +79,7 @@ type summary struct {
 	end      int64
 	source   extent // at is the oldest contact, and zero if a partition has had none
 	problem  string
-	diverged string
+	diverged stopReason
 }
 
 func summarize(list []migrate.Progress) summary {
@@ -93,7 +94,7 @@ func summarize(list []migrate.Progress) summary {
 		}
 		s.problem = cmp.Or(s.problem, p.Problem)
 		if p.Diverged {
-			s.diverged = cmp.Or(s.diverged, p.Problem)
+			s.diverged = cmp.Or(s.diverged, stopReason{p.Code, p.Problem})
 		}
 	}
 	return s
@@ -311,7 +312,7 @@ func (t *tracker) describe(c topicCopy, list []migrate.Progress) migrate.Topic {
 	source = source.merge(t.source).merge(s.source)
 	out.Contact = source.at
 	out.Offsets = new(source.after(0))
-	out.Problem = cmp.Or(c.Problem, s.diverged, t.problem, s.problem)
+	out.Problem = cmp.Or(c.Problem, s.diverged.text, t.problem, s.problem)
 	stale := time.Since(source.at) > staleAfter
 	if stale && out.Problem == "" && c.State == migrate.Copying {
 		out.Problem = "no contact with the source since " + phrase.ClockSeconds(source.at)
@@ -360,14 +361,12 @@ func (t *tracker) openTransaction(list []migrate.Progress) string {
 
 // stopDiverged stops the copies that a volume reports as diverged.
 func (m *Manager) stopDiverged(cs copies, r reports) error {
-	reasons := map[topicID]string{}
-	for _, c := range cs {
-		reasons[c.ID] = summarize(r.of(c)).diverged
+	for key := range filter(cs, r.showsRestore).bySource() {
+		if err := m.stopRestored(m.sources()[key].ClusterID); err != nil {
+			return err
+		}
 	}
-	if err := m.stopRestoredSources(cs, reasons); err != nil {
-		return err
-	}
-	return m.stop(cs, reasons)
+	return m.stop(cs, func(c topicCopy) stopReason { return summarize(r.of(c)).diverged })
 }
 
 // recordProgress stores the facts that must survive a restart: that a copy has diverged, and the ends of the source.

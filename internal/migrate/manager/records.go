@@ -32,6 +32,7 @@ func decode(t *catalog.Topic) topicCopy {
 			c.State = migrate.Stopped
 		}
 	}
+	c.Code = migrate.CodeOf(c.Code, c.Problem)
 	return c
 }
 
@@ -166,12 +167,18 @@ func (cs copies) bySource() map[string]copies {
 	return groups
 }
 
+type stopReason struct {
+	code migrate.Code
+	text string
+}
+
 // stop records that the source no longer continues the copies that have a reason.
-func (m *copyState) stop(cs copies, reasons map[topicID]string) error {
-	diverged := filter(cs, func(c topicCopy) bool { return reasons[c.ID] != "" })
+func (m *copyState) stop(cs copies, reason func(topicCopy) stopReason) error {
+	diverged := filter(cs, func(c topicCopy) bool { return reason(c).text != "" })
 	return m.updateCopying(diverged, func(c *topicCopy) {
 		c.State = migrate.Stopped
-		c.Problem = fmt.Sprintf("%.1000s", reasons[c.ID]) // The size of a record is limited.
+		c.Code = reason(*c).code
+		c.Problem = fmt.Sprintf("%.1000s", reason(*c).text) // The size of a record is limited.
 		m.opts.Logger.Error("the copy of a topic has stopped, because the source no longer continues it", "topic", c.Name, "reason", c.Problem)
 	})
 }

@@ -87,7 +87,7 @@ func (m *Manager) resumeSelected(ctx context.Context, j *job, r *resumption, sel
 }
 
 // resumable returns the selected copies that a restore has stopped. They must be all of their source, because
-// checkLineage stops a source's copies together.
+// readSource stops a source's copies together.
 func (m *Manager) resumable(selected copies) (copies, error) {
 	stopped := selected.in(migrate.Stopped)
 	cs := filter(stopped, topicCopy.isOfRestored)
@@ -124,7 +124,7 @@ func (m *Manager) replaceConnections(ctx context.Context, j *job, cs copies) err
 			_, err = l.cluster(ctx)
 		}
 		if err == nil { // The copies have not stopped yet if their addresses no longer reach the source.
-			err = m.checkLineage(ctx, l, nil)
+			err = m.readSource(ctx, l).refusal()
 		}
 		if err == nil {
 			return errNothingToResume
@@ -140,13 +140,13 @@ func (m *Manager) replaceConnections(ctx context.Context, j *job, cs copies) err
 }
 
 // probeIntact reports whether a stored connection reaches a source that was not restored. If it reaches one that was,
-// checkLineage stops its copies.
+// readSource stops its copies.
 func (m *Manager) probeIntact(ctx context.Context, source migrate.Source) bool {
 	l, err := m.connect(ctx, source)
 	if err == nil {
 		_, err = l.cluster(ctx)
 	}
-	return err == nil && m.checkLineage(ctx, l, nil) == nil
+	return err == nil && m.readSource(ctx, l).refusal() == nil
 }
 
 // revertConnections undoes replaceConnections after a failed resume. Otherwise a standby that is rebuilt would copy
@@ -204,7 +204,7 @@ func (m *Manager) compareResumed(ctx context.Context, r *resumption, source migr
 	if err != nil {
 		return err
 	}
-	l.resuming = true // Otherwise checkLineage would fail each comparison, because the copies are still stopped.
+	l.resuming = true // Otherwise readSource would fail each comparison, because the copies are still stopped.
 	if _, err := l.cluster(ctx); err != nil {
 		return err
 	}
@@ -327,6 +327,7 @@ func (m *Manager) storeResumed(j *job, r *resumption, cs copies) error {
 	for _, c := range m.reread(cs).in(migrate.Stopped) {
 		c.State = migrate.Copying
 		c.Problem = ""
+		c.Code = ""
 		c.Resumed = now
 		c.Unrestored = now
 		changes[c.ID] = catalog.Import{EpochBase: r.bases[c.ID], ReadOnly: true, Record: encode(c.Record)}

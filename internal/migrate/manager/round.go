@@ -66,6 +66,9 @@ func (m *Manager) runRound(ctx context.Context, r *round) {
 	}
 	if len(scopes) > 0 {
 		r.differences = append(r.differences, m.compareSchemas(ctx, r.link)...)
+		if err := m.standbys.noteAgreed(r, cs.running()); err != nil {
+			r.omit(migrate.OfAccess, everything, "failed to store the time of the copied ACLs; will retry: %v", err)
+		}
 	}
 	// A source that has died during the round has caused failures that say nothing about what the standby has.
 	if len(scopes) > 0 && len(r.with(migrate.Blocking)) > 0 {
@@ -91,7 +94,11 @@ func (m *standbyManager) publish(ctx context.Context, r *round, running copies) 
 	if len(r.excused) > 0 {
 		v.OffsetsWait = new(slices.MinFunc(r.excused, time.Time.Compare))
 	}
-	if m.mayHaveLostAll(r, running) {
+	onlyHere := topicsOf(r.onlyHere) // also those of stopped copies, which the round has not followed
+	source := m.judge(running, func(c topicCopy) bool {
+		return r.link.state.kept[c.ID] && !onlyHere[c.Name] && c.Code != migrate.CodeRecreated
+	})
+	if source.verdict != continuous {
 		clear(r.verified)
 	}
 	for _, c := range running {
@@ -124,17 +131,6 @@ func (r *round) unverify(kind migrate.Kind) {
 		delete(r.verified, migrate.OfOffsets)
 		delete(r.verified, migrate.OfSettings)
 	}
-}
-
-// mayHaveLostAll reports whether the source has no topic left from the time of some copy. It may have lost its data, so
-// it verifies nothing. A topic that a client has created there since does not vouch for it; see removals.go.
-func (m *standbyManager) mayHaveLostAll(r *round, running copies) bool {
-	onlyHere := topicsOf(r.onlyHere) // also those of stopped copies, which the round has not followed
-	spans := m.lifespans(running, func(c topicCopy) bool {
-		isGone := onlyHere[c.Name] || strings.Contains(c.Problem, recreated)
-		return !isGone
-	})
-	return len(beforeGap(spans)) > 0
 }
 
 // judgeFollowed gives a verdict on the partitions and settings of each followed topic.

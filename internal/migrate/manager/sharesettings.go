@@ -50,7 +50,7 @@ func (m *Manager) compareShareSettings(
 		return differences, nil
 	}
 	// The settings of a restored source are outdated, so this lies between reading and storing them.
-	if err := m.recheckLineage(ctx, l); err != nil {
+	if err := m.readSource(ctx, l).refusal(); err != nil {
 		return differences, err
 	}
 	errs := m.opts.Catalog.IncrementalAlterConfigs(changes, false)

@@ -101,8 +101,10 @@ type link struct {
 
 	transactionMax cachedTimeout
 
-	followed   copies // those of the last call of checkLineage
-	follows    string // the key of the source, if the link is that of its follower
+	followed   copies      // the copies that the caller is following
+	state      sourceState // the last result of readSource
+	removes    bool        // a removal waits for the verdict
+	follows    string      // the key of the source, if the link is that of its follower
 	continuity *continuity
 	resuming   bool // the link reads a source that is known to be restored, and nothing is followed from it
 

@@ -103,10 +103,7 @@ func (m *Manager) proposeMissing(ctx context.Context, c *comparison, p *proposal
 	j := &job{patterns: started}
 	f, err := p.examine(ctx, missing)
 	if err == nil {
-		err = m.recheckLineage(ctx, p.link)
-	}
-	if err == nil {
-		err = m.admitAll(j, p, f, missing)
+		err = m.admitAll(m.readSource(ctx, p.link), j, p, f, missing)
 	}
 	if err != nil {
 		p.fresh = nil

@@ -16,7 +16,7 @@ type standbyManager struct {
 	*copyState
 
 	// These are the checks of the Manager that apply to other kinds of copies too.
-	recheckLineage  func(context.Context, *link) error
+	readSource      func(context.Context, *link) sourceState
 	recordOmissions func(topicCopy) []migrate.Difference
 
 	// All are guarded by mu, and have the key of the source.
@@ -28,7 +28,7 @@ type standbyManager struct {
 func newStandbyManager(owner *Manager) *standbyManager {
 	m := &standbyManager{
 		copyState:       owner.copyState,
-		recheckLineage:  owner.recheckLineage,
+		readSource:      owner.readSource,
 		recordOmissions: owner.recordOmissions,
 		standbys:        map[string]storedStandby{},
 		lists:           map[string]inventory{},

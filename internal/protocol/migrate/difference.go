@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"slices"
-	"strings"
 )
 
 // Difference is one way in which a copy differs from its source, or may differ because a side could not be read.
@@ -13,6 +12,8 @@ type Difference struct {
 	Name string `json:"name"`
 	// Reason describes the difference and its remedy. It does not repeat Name, so that equal reasons can share a line.
 	Reason string `json:"reason"`
+	// Code is set if a decision depends on the reason.
+	Code Code `json:"code,omitempty"`
 	// Accepted is set for a blocking difference whose kind is in Request.Accept.
 	Accepted bool `json:"accepted,omitempty"`
 }
@@ -27,8 +28,8 @@ func (d Difference) Remains() bool { return d.Severity == Warning || d.Accepted 
 // known to lack records of the original topic.
 const PartialSource = "the source's copy is incomplete"
 
-// IsPartialSource reports whether the reason starts with PartialSource.
-func (d Difference) IsPartialSource() bool { return strings.HasPrefix(d.Reason, PartialSource) }
+// IsPartialSource reports whether a received difference has CodePartial.
+func (d Difference) IsPartialSource() bool { return CodeOf(d.Code, d.Reason) == CodePartial }
 
 // String returns the name and the reason.
 func (d Difference) String() string {

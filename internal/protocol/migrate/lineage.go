@@ -8,8 +8,9 @@ const SourceRestored = "the source was restored from a backup, or has accepted a
 	"`ottla migrate finish --topics PATTERN --force`, or save each topic with `ottla consume TOPIC -o json > FILE`, " +
 	"delete it here, and repeat `ottla migrate start`; first read docs/runbooks/migration-stuck.md"
 
-// A Progress.Problem contains one of these if the source's log has gone back, or may have.
+// A Problem contains one of these if the source's log has gone back, or may have. Decisions use its Code.
 const (
+	SourceRecreated = "the topic was deleted and created again on the source"
 	SourceTruncated = "the source's log was truncated, or its topic was recreated"
 	SourceEpochOld  = "the source reports an older leader epoch than before"
 )

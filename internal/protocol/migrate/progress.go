@@ -23,6 +23,7 @@ type Progress struct {
 
 	Bytes   int64  `json:"bytes"`             // copied since the volume was opened
 	Problem string `json:"problem,omitempty"` // starts with the partition
+	Code    Code   `json:"code,omitempty"`    // of Problem
 	// Diverged means that Problem is permanent. The copier retries after all others.
 	Diverged bool `json:"diverged,omitempty"`
 	// Continued is set by a comparison of a Stopped copy, if the source's log still has the copied records.

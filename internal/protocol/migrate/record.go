@@ -36,6 +36,7 @@ type Record struct {
 	SourceTopicID string    `json:"source_topic_id"` // hexadecimal; empty if the source has no topic ids
 	Started       time.Time `json:"started"`
 	Problem       string    `json:"problem,omitempty"` // the reason for Stopped
+	Code          Code      `json:"code,omitempty"`    // of Problem
 	// Patterns has the regular expressions that have selected the topic, one on each line. It is empty if unknown.
 	Patterns string `json:"patterns,omitempty"`
 	Selection

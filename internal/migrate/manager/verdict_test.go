@@ -10,6 +10,7 @@ import (
 
 	"ottla/internal/migrate/survey"
 	"ottla/internal/protocol/migrate"
+	"ottla/internal/security/acl"
 )
 
 // startThenEmpty starts a standby that copies a rule, and then removes that rule and the topics from the source.
@@ -63,15 +64,43 @@ func TestRemovalsAreFollowedBesideADeletedTopic(t *testing.T) {
 	})
 }
 
-func TestRemovalsAreFollowedOnceTheCopiesAreDeleted(t *testing.T) {
-	run(t, func(f *fixture) {
-		isKept := f.startThenEmpty("mail", "mail2")
-		f.equal("true", isKept())
-		f.must(f.catalog.DeleteTopic("mail"))
-		f.must(f.catalog.DeleteTopic("mail2"))
-		f.complete()
-		f.equal("false", isKept())
-	})
+// The topic returns to an emptied source, and the operator deletes the old copy, as in docs/operate/restore-topic.md.
+func TestDeletingTheCopiesRemovesNoAccess(t *testing.T) {
+	rule, later := onMail("billing", kmsg.ACLPermissionTypeAllow), onMail("audit", kmsg.ACLPermissionTypeAllow)
+	for name, cure := range map[string]func(*secured){
+		"added there":  func(s *secured) { s.with(func() { s.there = append(s.there, rule) }) },
+		"removed here": func(s *secured) { s.here.Change(nil, []acl.Rule{rule}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				s := secure(f, rule)
+				f.startStandby("mail|mail3")
+				f.complete()
+				f.must(f.source.DeleteTopic("mail"))
+				f.with(func() { s.there = []acl.Rule{later} })
+				for _, step := range []func(){
+					func() { f.must(f.catalog.DeleteTopic("mail")) },
+					func() { f.must(f.source.CreateTopic("mail3", 2, nil)) }, // The fixture never frees a name.
+					func() { f.startStandby("mail|mail3") },
+					f.reopenSecured,
+				} {
+					step()
+					f.pass(time.Minute)
+					if !s.here.Has(rule) {
+						f.Fatal("the standby has removed the rule")
+					}
+					f.incomplete("add it on the source again", "repeat it here")
+				}
+				cure(s)
+				f.pass(time.Minute)
+				f.complete()
+				f.equal("true", s.here.Has(later))
+				f.with(func() { s.there = nil })
+				f.pass(twoRounds)
+				f.equal("false false", s.here.Has(rule), s.here.Has(later))
+			})
+		})
+	}
 }
 
 func TestDeletingAllTopicsIsNoOmission(t *testing.T) {
@@ -111,15 +140,20 @@ func TestSourceIsCheckedForLossOnlyBeforeRemoval(t *testing.T) {
 func TestDoubtKeepsSettingsOfGroups(t *testing.T) {
 	run(t, func(f *fixture) {
 		const key = "share.auto.offset.reset"
-		settle := func(doubt string, there map[string]string) string {
-			p := settingsPlan{doubt: doubt}
+		settle := func(v verdict, there map[string]string) string {
+			p := settingsPlan{state: sourceState{verdict: v, kept: map[topicID]bool{}}}
 			source := map[string]survey.ShareSettings{"workers": {Own: there}}
-			f.must(f.manager.settleGroupSettings(&p, migrate.Source{}, source, true))
+			if err := f.manager.settleGroupSettings(&p, migrate.Source{}, source, true); err != nil {
+				return "refused " + f.catalog.GroupOverrides("workers")[key]
+			}
 			return fmt.Sprint(f.catalog.GroupOverrides("workers")[key], " ", len(p.with(migrate.Blocking)))
 		}
-		f.equal("earliest 0", settle("lost", map[string]string{key: "earliest"}))
-		f.equal("earliest 1", settle("lost", nil))
-		f.equal("0", settle("", nil))
+		f.equal("earliest 0", settle(emptied, map[string]string{key: "earliest"}))
+		f.equal("earliest 1", settle(emptied, nil))
+		for _, v := range []verdict{unknown, restored} {
+			f.equal("refused earliest", settle(v, map[string]string{key: "latest"}))
+		}
+		f.equal("0", settle(continuous, nil))
 	})
 }
 
