@@ -56,10 +56,12 @@ func (h *home) newCoordinator() *coordinator.Coordinator {
 			RetentionCheckMillis: h.config.Millis("offsets.retention.check.interval.ms").Milliseconds(),
 			KeepMillis:           h.keepMillis(offsetsRetention, time.Minute),
 			Rewound:              h.rewind.last,
+			Restored:             h.rewind.restored,
 			MetadataBytesMax:     int32(h.config.Int("offset.metadata.max.bytes")),
 		},
 		Metrics: h.metrics.Groups, Logger: h.logger, OnOffline: h.onCoordinatorOffline(),
 		NewExpiryObserver: h.newExpiryObserver,
+		NewLogStarts:      func(mayLoad bool) coordinator.LogStarts { return h.newProber().LogStarts(mayLoad) },
 	})
 }
 

@@ -155,12 +155,12 @@ func (m migrationHost) checkCanCopy(op migrate.Operation) error {
 // copyOf implements coordinator.Options.CopyOf.
 func (h *home) copyOf(topic string) coordinator.TopicCopy {
 	t, found := h.catalog.Topic(topic)
-	if !found {
-		return coordinator.TopicCopy{}
+	if !found || !isEndedCopy(t) {
+		return coordinator.TopicCopy{Running: found && t.Import.ReadOnly}
 	}
 	var record migrate.Record
-	if !t.Import.ReadOnly && t.Import.Record != "" {
-		_ = json.Unmarshal([]byte(t.Import.Record), &record) // Without a valid record, the usual retention applies.
+	if err := json.Unmarshal([]byte(t.Import.Record), &record); err != nil { // The copy was forgotten.
+		return coordinator.TopicCopy{Ended: h.catalog.CopyEnd(t.ID)}
 	}
-	return coordinator.TopicCopy{Running: t.Import.ReadOnly, Ended: record.Ended}
+	return coordinator.TopicCopy{Ended: record.Ended}
 }

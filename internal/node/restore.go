@@ -29,6 +29,7 @@ const (
 // rewind describes the last rewinds of a directory. It is zero if there has been none.
 type rewind struct {
 	last        time.Time // of any kind
+	restored    time.Time // of any kind but a failover
 	failedOver  time.Time // see transactor.Options.PossibleLoss
 	restoredIDs int64     // see transactor.Options.RestoredIDs
 }
@@ -124,6 +125,7 @@ func readRewind(fsys disk.FS, dir string, idEnd int64, now time.Time) (rewind, e
 			return rewind{}, err
 		}
 	}
+	r.restored = record.Time
 	if record.Time.After(r.last) {
 		r.last = record.Time
 	}

@@ -36,16 +36,8 @@ func init() {
 			steps:   6,
 		},
 		fault{
-			name: "resume: a switch leaves no offset below the log",
-			patches: patchOf("offsets 1: a held offset follows the start of the log",
-				"offsets 2: a forced end leaves no offset below the log"),
-			having: []string{"switches", "groups"},
-			rules:  []int{8},
-			only:   true,
-		},
-		fault{
 			name:    "resume: a forced switch raises an outdated offset",
-			patches: patchOf("offsets 2: a forced end leaves no offset below the log"),
+			patches: patchOf("offsets 2: a copied offset follows the start of the log"),
 			having:  []string{"switches", "groups"},
 			rules:   []int{8},
 			only:    true,

@@ -50,13 +50,5 @@ func init() {
 		pkg:     manager,
 		test:    "TestStoppedCopyDoesNotVouchForEmptySource",
 		damage:  "a stopped copy has advanced",
-	}, rule{
-		name:    "copies: a restore raises offsets to the start of the log",
-		file:    manager + "/closing.go",
-		old:     `sources[c.Source].Restore != ""`,
-		patched: "OLD && !OFF",
-		pkg:     manager,
-		test:    "TestRestoreRaisesOffsetsToStartOfLog",
-		damage:  "has the offset 2",
 	})
 }

@@ -3,22 +3,37 @@ package main
 func init() {
 	rules = append(rules, []rule{
 		{
-			name: "offsets 1: a held offset follows the start of the log", file: "migrate/manager/logstart.go",
-			old:     "known && s.offset < start",
-			patched: "!OFF && OLD",
-			pkg:     "migrate/manager", test: "TestHeldOffsetFollowsStartOfLog", damage: `got "map\[g mail:1 `,
+			name:    "offsets 1: a restored offset follows the start of the log",
+			file:    "coordination/coordinator/inherited.go",
+			old:     "v.committed < h.since(at.topic)",
+			patched: "(OLD && !OFF)",
+			pkg:     "coordination/coordinator",
+			test:    "TestRestoredOffsetFollowsStartOfLog",
+			damage:  "offset 10 code 0, want 15",
 		},
 		{
-			name: "offsets 2: a forced end leaves no offset below the log", file: "migrate/manager/logstart.go",
-			old:     "known && o.Copied",
-			patched: "!OFF && OLD",
-			pkg:     "migrate/manager", test: "TestEndWithoutSourceRaisesOffsetsToStartOfLog", damage: `got "1 7 2"`,
+			name:    "offsets 2: a copied offset follows the start of the log",
+			file:    "coordination/coordinator/inherited.go",
+			old:     "!isInherited || v.offset < 0",
+			patched: "OLD || (v.copied && OFF)",
+			pkg:     "coordination/coordinator",
+			test:    "TestCopiedOffsetFollowsStartOfLog",
+			damage:  "offset 1 code 0, want 5",
 		},
 		{
 			name: "offsets 3: an offset that the source has again is not deleted", file: "migrate/manager/holdback.go",
 			old:     "isAwaited && !isReleased && here.Copied",
 			patched: "OLD && !OFF",
 			pkg:     "migrate/manager", test: "TestStandbyDoesNotDeleteGroupThatHasReturned", damage: `got "map\[\]"`,
+		},
+		{
+			name:    "offsets 4: a restore removes the members of groups",
+			file:    "coordination/coordinator/inherited.go",
+			old:     "assigned > 0",
+			patched: "OLD && !OFF",
+			pkg:     "coordination/coordinator",
+			test:    "TestRestoreRemovesMembersOnce",
+			damage:  "has committed with code 0",
 		},
 	}...)
 }

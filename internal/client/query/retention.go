@@ -1,6 +1,10 @@
 package query
 
-import "time"
+import (
+	"time"
+
+	"ottla/internal/protocol/backlog"
+)
 
 // warnDivisor divides a topic's retention to give the time below which a group has little left, as in the alert rule.
 const warnDivisor = 4
@@ -37,7 +41,8 @@ func (d *GroupDetail) Retention() Retention {
 		gone[p.Topic] += p.Gone()
 	}
 	for _, t := range d.Backlog.Topics {
-		r.Lost = add(r.Lost, max(t.Lost-gone[t.Name], 0)) // Usually the broker has counted those that are gone.
+		lost := max(t.Lost, d.raisedPast(t))
+		r.Lost = add(r.Lost, max(lost-gone[t.Name], 0)) // Usually the broker has counted those that are gone.
 		if t.LostAt.After(r.LostAt) {
 			r.LostAt = t.LostAt
 		}
@@ -56,4 +61,15 @@ func (d *GroupDetail) Retention() Retention {
 	}
 	r.Expiry = expiryOf(d.Backlog, r.LeftSeconds)
 	return r
+}
+
+// raisedPast returns the deleted offsets that the broker measures from the group's original offsets. The positions do
+// not show these after a restore or a copy, because the broker then raises them to the start of the log.
+func (d *GroupDetail) raisedPast(t backlog.Topic) (offsets int64) {
+	for _, p := range t.Partitions {
+		if !d.IsShare() && p.Lag != nil && p.Deleted > 1 { // See Position.LoneOffsetGone.
+			offsets = add(offsets, p.Deleted)
+		}
+	}
+	return offsets
 }

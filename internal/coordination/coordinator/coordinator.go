@@ -93,6 +93,9 @@ type OffsetsConfig struct {
 	// Rewound is when the data last went back to an earlier state, or zero. The commits since that state are lost, so
 	// the age of an offset does not show that its group is idle, and counts from this time at the earliest.
 	Rewound time.Time
+	// Restored is like Rewound, but omits the failovers of a database, after which groups are at most moments behind.
+	// Older offsets are inherited; see inherited.go.
+	Restored time.Time
 }
 
 // Options configure a Coordinator. OnOffline, CopyOf, Shares, Streams, Limits and Logger are optional.
@@ -107,6 +110,9 @@ type Options struct {
 	Topics func() group.Topics
 	// CopyOf returns the current state of a topic's copy from another cluster.
 	CopyOf func(topic string) TopicCopy
+	// NewLogStarts returns the LogStarts for one request or sweep. mayLoad lets it wait for partitions to load. It is
+	// required with CopyOf or Offsets.Restored.
+	NewLogStarts func(mayLoad bool) LogStarts
 	// Config is what is in force for a group now. It is asked with every request, and so has to be cheap.
 	Config  func(groupID string) *group.Config
 	Shares  ShareStates   // nil if share groups are not offered
@@ -202,6 +208,7 @@ func (c *Coordinator) Start() {
 	for _, task := range []func(){c.alarm.run, c.loadAll, c.expireLoop, c.deleteLoop, c.flushLoop, c.sweepRecentLoop} {
 		c.running.Go(task)
 	}
+	c.running.Go(c.raiseLoop)
 }
 
 func (c *Coordinator) loadAll() {

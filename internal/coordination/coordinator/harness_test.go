@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -119,6 +120,8 @@ type worldOptions struct {
 	observe    ExpiryObserver
 	streams    StreamsFormat
 	rewound    time.Time
+	restored   time.Time
+	logStart   *atomic.Int64 // of all partitions; nil means 0
 	check      time.Duration
 	maxBytes   int32
 	logger     *slog.Logger
@@ -215,8 +218,9 @@ func openWorld(fs disk.FS, o worldOptions) (w *world, err error) {
 		Shares: w.o.shares, Limits: w.o.limits, CopyOf: w.o.copyOf, Streams: w.o.streams,
 		NewExpiryObserver: func() ExpiryObserver { return w.o.observe },
 		Offsets: OffsetsConfig{RetentionMillis: w.o.retention.Milliseconds(), RetentionCheckMillis: w.o.check.Milliseconds(), MetadataBytesMax: 4096, KeepMillis: w.o.keepMillis,
-			Rewound: w.o.rewound},
-		Metrics: w.m.Groups, Logger: w.o.logger,
+			Rewound: w.o.rewound, Restored: w.o.restored},
+		NewLogStarts: w.newLogStarts,
+		Metrics:      w.m.Groups, Logger: w.o.logger,
 	})
 	w.c.Start()
 	return w, nil

@@ -68,7 +68,7 @@ func TestOffsetValues(t *testing.T) {
 	} {
 		raw := v.AppendTo(nil)
 		got, err := decodeOffset(raw)
-		want := offsetValue{v.Offset, v.LeaderEpoch, v.Metadata, v.CommitTimestamp, v.ExpireTimestamp, v.TopicID, 0, false}
+		want := offsetValue{v.Offset, v.LeaderEpoch, v.Metadata, v.CommitTimestamp, v.ExpireTimestamp, v.TopicID, 0, false, 0}
 		if err != nil || *got != want {
 			t.Errorf("version %d: %+v %v, want %+v", v.Version, got, err, want)
 		}

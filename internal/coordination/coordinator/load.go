@@ -21,7 +21,7 @@ func (c *Coordinator) load(ctx context.Context, s *shard, p *partition.Partition
 	return func() {
 		now := time.Now()
 		for _, g := range groups {
-			s.addLocked(g, now)
+			s.removeRestoredMembersLocked(s.addLocked(g, now), now)
 		}
 		c.o.Metrics.Loads.Inc()
 		c.o.Metrics.LoadSeconds.Observe(now.Sub(began).Seconds())

@@ -73,6 +73,9 @@ type offsetFetch struct {
 	topics group.Topics
 	val    []byte          // reused
 	named  group.TopicInfo // the last topic that was looked up; without an id if there is none
+
+	rule      inheritance
+	inherited []inheritedEntry
 }
 
 // gone reports whether an offset was committed for a topic that was deleted since. The offset may remain until it
@@ -170,8 +173,7 @@ func (f *offsetFetch) entry(key, val []byte, unstable bool) error {
 		return err
 	}
 	t := &f.out.Topics[len(f.out.Topics)-1]
-	t.Partitions = append(t.Partitions, fetched(index, v, unstable))
-	return nil
+	return f.add(t, index, v, unstable)
 }
 
 // unreadable returns the error for an offset that cannot be decoded. The fetch must fail: a consumer that receives
@@ -225,8 +227,7 @@ func (f *offsetFetch) block(groupID string, t *kmsg.OffsetFetchResponseGroupTopi
 			if err := f.room.metadata(v); err != nil {
 				return err
 			}
-			t.Partitions = append(t.Partitions, fetched(index, v, unstable))
-			return nil
+			return f.add(t, index, v, unstable)
 		})
 		if err != nil {
 			return err

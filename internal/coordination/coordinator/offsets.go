@@ -345,6 +345,7 @@ func (c *Coordinator) FetchOffsets(ctx context.Context, req *kmsg.OffsetFetchReq
 		code = cmp.Or(code, failed) // the cold store does not have what the answer has to show
 	}
 	f := offsetFetch{c: c, ctx: ctx, num: num, out: &out, room: answerRoom{take: take}, topics: c.o.Topics()}
+	f.rule = inheritance{coordinator: c, mayLoad: true}
 	var err error
 	if requireStable && code == 0 {
 		f.pending, err = hasEntry(c.o.Store, num, groupPrefix(spacePending, req.Group))
@@ -356,6 +357,9 @@ func (c *Coordinator) FetchOffsets(ctx context.Context, req *kmsg.OffsetFetchReq
 	default:
 		err = f.some(req)
 	}
+	if err == nil {
+		err = f.raiseInherited()
+	}
 	switch {
 	case ctx.Err() != nil:
 		out.Topics = nil
@@ -365,6 +369,9 @@ func (c *Coordinator) FetchOffsets(ctx context.Context, req *kmsg.OffsetFetchReq
 	case err != nil:
 		c.warn("failed to read committed offsets", "group", req.Group, "error", err)
 		code = codeNotAvailable
+		if errors.Is(err, errStartUnknown) { // The client need not search for another coordinator.
+			code = codeLoading
+		}
 	}
 	if code != 0 {
 		out.ErrorCode, out.Topics = code, nil

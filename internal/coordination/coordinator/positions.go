@@ -30,7 +30,7 @@ type Positions struct {
 	// SubscriptionKnown is set if the group has members, and is not waiting for them to join a rebalance.
 	SubscriptionKnown bool
 	// Committed is the time of the last commit in milliseconds, or 0. For a share group, it is when partitions were
-	// last assigned.
+	// last assigned. A later restore, import or end of a copy replaces it, because it hides when the group was used.
 	Committed int64
 	// Assigned is when the current members received their partitions, in milliseconds, or 0.
 	Assigned int64
@@ -49,7 +49,8 @@ type TopicPositions struct {
 	Partitions  []Position // all of the topic, by index
 }
 
-// Position is a committed offset with the time of its commit in milliseconds. The offset is -1 if there is none.
+// Position is a committed offset with the time of its commit in milliseconds. The offset is -1 if there is none. An
+// inherited offset is not raised here, so that the records that its group has lost are counted.
 type Position struct {
 	Offset, Committed int64
 	Expiry            Expiry // set only by Positions
@@ -178,6 +179,12 @@ func (c *Coordinator) Positions(id string, sizeMax int) (*Positions, error) {
 	if !inMemory {
 		err = c.addColdGroup(num, id, p, topics, sizeMax)
 	}
+	rule := inheritance{coordinator: c}
+	for i := range p.Topics {
+		if !p.Topics[i].Uncommitted {
+			p.Committed = max(p.Committed, rule.since(p.Topics[i].Name))
+		}
+	}
 	p.sortTopics()
 	return p, err
 }
@@ -280,6 +287,7 @@ type StoredOffset struct {
 	Group, Topic []byte
 	TopicID      [16]byte // zero if it is not known
 	Partition    int32
+	Inherited    int64 // the last restore, import or end of the topic's copy, in milliseconds, or 0
 	Position
 }
 
@@ -300,7 +308,7 @@ func storedOffset(key, value []byte) (o StoredOffset, ok bool) {
 		Topic:     topic[lengthBytes:],
 		TopicID:   v.topicID,
 		Partition: int32(binary.BigEndian.Uint32(key[end:])),
-		Position:  Position{Offset: v.offset, Committed: v.committed, expires: v.expires},
+		Position:  Position{Offset: v.original(), Committed: v.committed, expires: v.expires},
 	}, true
 }
 
@@ -310,10 +318,12 @@ func (c *Coordinator) EachStored(
 	ctx context.Context, offset func(*StoredOffset), share func(id string, assigned int64),
 ) (steps int, err error) {
 	var o StoredOffset
+	rule := inheritance{coordinator: c}
 	each := func(key, value []byte) error {
 		var ok bool
 		o, ok = storedOffset(key, value)
 		if ok {
+			o.Inherited = rule.since(string(o.Topic))
 			offset(&o)
 		}
 		return nil
@@ -341,7 +351,7 @@ func (c *Coordinator) eachShareGroup(ctx context.Context, num uint64, visit func
 	end := func() {
 		if open != nil && len(open.SharePartitions()) > 0 {
 			assigned, _ := open.ShareAssigned()
-			visit(open.ID(), assigned)
+			visit(open.ID(), max(assigned, c.o.Offsets.Restored.UnixMilli()))
 		}
 	}
 	steps, err := c.scanAll(ctx, num, []byte{spaceGroup}, func(key, value []byte) error {

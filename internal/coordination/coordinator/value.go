@@ -23,6 +23,8 @@ const (
 	valueTagEnd     = 1_000_001
 	// valueTagCopied is also in the log. It has no content.
 	valueTagCopied = 1_000_002
+	// valueTagRaisedBy is also in the log, and brings valueTagExpires there.
+	valueTagRaisedBy = 1_000_003
 )
 
 // offsetValue is the value of an offset's record.
@@ -37,7 +39,12 @@ type offsetValue struct {
 	end int64
 	// copied is set if FollowOffsets wrote the value. Such a value has no expiry time.
 	copied bool
+	// raisedBy is how far the offset was raised to reach the start of the log; see inherited.go.
+	raisedBy int64
 }
+
+// original returns the offset as it was committed or copied.
+func (v *offsetValue) original() int64 { return v.offset - v.raisedBy }
 
 // valueBytesMax is what an encoded value takes at most, beside its metadata.
 const valueBytesMax = 2 + 8 + 4 + binary.MaxVarintLen32 + 8 + 3 + 16
@@ -55,13 +62,17 @@ func (v *offsetValue) append(b []byte) []byte {
 	if v.copied {
 		k.UnknownTags.Set(valueTagCopied, nil)
 	}
-	switch {
-	case v.end != 0:
+	if v.raisedBy != 0 {
+		k.UnknownTags.Set(valueTagRaisedBy, binary.BigEndian.AppendUint64(nil, uint64(v.raisedBy)))
+	}
+	if v.end != 0 {
 		k.UnknownTags.Set(valueTagEnd, binary.BigEndian.AppendUint64(nil, uint64(v.end)))
-		if v.expires != -1 {
-			k.UnknownTags.Set(valueTagExpires, binary.BigEndian.AppendUint64(nil, uint64(v.expires)))
-		}
-	case v.expires != -1:
+	}
+	switch {
+	case v.expires == -1:
+	case k.UnknownTags.Len() > 0: // The version that has the expiry time has no tags.
+		k.UnknownTags.Set(valueTagExpires, binary.BigEndian.AppendUint64(nil, uint64(v.expires)))
+	default:
 		k.Version = valueExpiresVersion
 	}
 	return k.AppendTo(b)
@@ -97,6 +108,8 @@ func decodeOffset(b []byte) (*offsetValue, error) {
 			v.expires = int64(binary.BigEndian.Uint64(val))
 		case tag == valueTagEnd && len(val) == 8:
 			v.end = int64(binary.BigEndian.Uint64(val))
+		case tag == valueTagRaisedBy && len(val) == 8:
+			v.raisedBy = int64(binary.BigEndian.Uint64(val))
 		case tag == valueTagCopied:
 			v.copied = true
 		}

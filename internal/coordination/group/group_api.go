@@ -48,6 +48,21 @@ func (g *Group) Step(now time.Time, call Call, req kmsg.Request, client Client, 
 // Tick handles all deadlines up to now.
 func (g *Group) Tick(now time.Time, topics Topics, out *Output) { g.kind.tick(now, topics, out) }
 
+// RemoveMembers removes all members of a group that has just been loaded, as if their sessions had expired. It leaves
+// those of a share group, which hold no positions.
+func (g *Group) RemoveMembers(now time.Time, topics Topics, out *Output) {
+	switch c := g.kind.(type) {
+	case *classicGroup:
+		c.all(func(m *classicMember) { c.remove(m, out) })
+		c.completeJoin(now, out)
+	case *consumerGroup:
+		c.derive()
+		c.fence(now, topics, c.allMembers(), out)
+	case *streamsGroup:
+		c.fence(c.allMembers(), out)
+	}
+}
+
 // Deadline is when Tick has to be called next: maybe early, never late. It costs O(1).
 func (g *Group) Deadline() (time.Time, bool) { return g.kind.deadline() }
 

@@ -244,3 +244,11 @@ func (c *roster) findMember(id string, instance *string) (*consumerMember, *refu
 	}
 	return nil, c.unknownMember(id)
 }
+
+// allMembers returns the members in the order of their ids.
+func (c *roster) allMembers() (members []*consumerMember) {
+	for _, id := range c.memberIDs() {
+		members = append(members, c.members[id])
+	}
+	return members
+}

@@ -106,7 +106,7 @@ func (s *censusScan) visitOffset(o *coordinator.StoredOffset) {
 		s.finishOpen()
 		s.open = &candidate{name: string(o.Group)}
 	}
-	s.open.used = max(s.open.used, o.Committed)
+	s.open.used = max(s.open.used, o.Committed, o.Inherited)
 	s.tracker.countStored(s.now, s.open.name, o)
 }
 

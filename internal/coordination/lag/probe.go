@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ottla/internal/base/fanout"
+	"ottla/internal/coordination/coordinator"
 	"ottla/internal/coordination/share"
 	"ottla/internal/storage/partition"
 	"ottla/internal/storage/seglog"
@@ -48,7 +49,9 @@ type Probe struct {
 	Finished int64
 	// KeepClosed forbids reading the log.
 	KeepClosed bool
-	Outcome    Outcome
+	// MayLoad lets the response wait for the partition to load.
+	MayLoad bool
+	Outcome Outcome
 	// Backlog is the response. In the request, its field Next is the previous result of the search.
 	partition.Backlog
 }
@@ -66,6 +69,30 @@ type Partitions interface {
 	Partition(topic [16]byte, index int32) *partition.Partition
 	// ShareState is sharestate.Manager.Stored.
 	ShareState(ctx context.Context, group string, topic [16]byte, index int32) (*share.State, error)
+}
+
+// LogStarts implements coordinator.Options.NewLogStarts.
+func (probe Prober) LogStarts(mayLoad bool) coordinator.LogStarts {
+	return func(ctx context.Context, partitions []coordinator.PartitionID) map[coordinator.PartitionID]int64 {
+		var queries []Query
+		for _, id := range partitions {
+			if len(queries) == 0 || queries[len(queries)-1].Topic != id.Topic {
+				queries = append(queries, Query{Topic: id.Topic})
+			}
+			q := &queries[len(queries)-1]
+			q.Probes = append(q.Probes, Probe{Index: id.Index, KeepClosed: true, MayLoad: mayLoad})
+		}
+		probe(ctx, queries)
+		starts := make(map[coordinator.PartitionID]int64, len(partitions))
+		for _, q := range queries {
+			for _, p := range q.Probes {
+				if p.Outcome != Unavailable {
+					starts[coordinator.PartitionID{Topic: q.Topic, Index: p.Index}] = min(p.Start, p.End)
+				}
+			}
+		}
+		return starts
+	}
 }
 
 // Respond turns the probes of queries into their responses.
@@ -90,7 +117,7 @@ func Respond(ctx context.Context, home Partitions, queries []Query) {
 
 func (p *Probe) respond(ctx context.Context, home Partitions, q *Query) Outcome {
 	log := home.Partition(q.Topic, p.Index)
-	if log == nil {
+	if log == nil || (p.MayLoad && log.Load(ctx) != nil) {
 		return Unavailable
 	}
 	var state *share.State
@@ -166,8 +193,8 @@ func (p *Probe) numbers(rest *[3]int64) [17]*int64 {
 }
 
 // flags lists the encoded booleans, from the lowest bit on.
-func (p *Probe) flags() [5]*bool {
-	return [...]*bool{&p.KeepClosed, &p.Searched, &p.Next.Found, &p.Next.Undecided, &p.Next.ByBatch}
+func (p *Probe) flags() [6]*bool {
+	return [...]*bool{&p.KeepClosed, &p.Searched, &p.Next.Found, &p.Next.Undecided, &p.Next.ByBatch, &p.MayLoad}
 }
 
 // MarshalText implements encoding.TextMarshaler.

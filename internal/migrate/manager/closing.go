@@ -1,7 +1,6 @@
 package manager
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,22 +88,15 @@ func (m *Manager) complete(ctx context.Context, cs copies, r reports) error {
 // storeLastOffsets stores the remembered offsets up to the final ends, and lists the groups that differ from the
 // source.
 func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([]migrate.Item, error) {
-	// The offsets of an ordinary finish were compared, and must stay so. But a restore may come from a standby or its
-	// backup, whose offsets are themselves copies, and may be older than the start of its log.
-	uncompared := filter(cs, topicCopy.endsUncompared)
-	sources := m.sources()
-	mayLag := filter(cs, func(c topicCopy) bool { return c.endsUncompared() || sources[c.Source].Restore != "" })
-	if len(mayLag) == 0 {
+	// The offsets of an ordinary finish were compared, and must stay so.
+	uncompared := filter(cs, func(c topicCopy) bool { return c.Forced || c.Outcome == migrate.Aborted })
+	if len(uncompared) == 0 {
 		return nil, nil
 	}
 	storing, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	// The source's offsets for a copy that had stopped may refer to other records.
 	plan, err := m.storeOffsets(storing, filter(uncompared, func(c topicCopy) bool { return c.Problem == "" }), r)
-	raising, cancel := context.WithTimeout(ctx, commitTimeout)
-	defer cancel()
-	raised, raiseErr := m.raiseOffsets(raising, mayLag, r)
-	err = cmp.Or(err, raiseErr)
 	if err != nil {
 		var since time.Time
 		m.track(cs[0].ID, func(t *tracker) {
@@ -117,19 +109,15 @@ func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([
 			return nil, err
 		}
 	}
-	for id, g := range raised {
-		plan.of(id).err = cmp.Or(plan.of(id).err, g.err)
-	}
 	skipped := plan.failed()
 	if err != nil && len(skipped) == 0 {
 		skipped = append(skipped, migrate.Item{Kind: "group", Name: everything, Reason: err.Error()})
 	}
-	return append(skipped, plan.displaced(raised)...), ctx.Err()
+	return append(skipped, plan.displaced()...), ctx.Err()
 }
 
-// displaced lists the groups that continue at other offsets than they have on the source. raised is the plan of
-// raiseOffsets.
-func (plan offsetsPlan) displaced(raised offsetsPlan) (skipped []migrate.Item) {
+// displaced lists the groups that continue at other offsets than they have on the source.
+func (plan offsetsPlan) displaced() (skipped []migrate.Item) {
 	for id, g := range plan {
 		if g.err != nil { // plan.failed has listed it.
 			continue
@@ -144,7 +132,7 @@ func (plan offsetsPlan) displaced(raised offsetsPlan) (skipped []migrate.Item) {
 				Name:   id.name,
 				Reason: "the group was past the end of the copy, and continues at that end",
 			})
-		case g.raised, raised[id] != nil:
+		case g.raised:
 			reason := "the group was before the start of the copy's log, and continues at that start"
 			skipped = append(skipped, migrate.Item{Kind: "group", Name: id.name, Reason: reason})
 		}

@@ -193,6 +193,13 @@ func (m *Manager) forget(_ context.Context, j *job) error {
 		return fmt.Errorf("the copy of %s has not ended; finish or abort it first", some(active.names()))
 	}
 	j.result.Topics = m.rows(cs, reports{})
+	ends := map[topicID]time.Time{}
+	for _, c := range cs {
+		ends[c.ID] = c.Ended
+	}
+	if err := m.opts.Catalog.KeepCopyEnds(ends); err != nil {
+		return fmt.Errorf("failed to store when the copies ended: %w", err)
+	}
 	if err := m.update(cs, func(c *topicCopy) { c.Record = migrate.Record{} }); err != nil {
 		return fmt.Errorf("failed to forget the copies: %w", err)
 	}

@@ -326,7 +326,7 @@ func (m *standbyManager) holdOf(key string) obstacle {
 
 // addStandby plans the offsets for a topic of a standby. why is the reason for which the latest ones wait.
 func (plan offsetsPlan) addStandby(c topicCopy, t topicOffsets, why obstacle) {
-	plan.addTopic(c.Name, t.raisedReleased(), t.withoutAwaited(), t.logs)
+	plan.addTopic(c.Name, t.released, t.withoutAwaited(), t.logs)
 	plan.addHeld(c, t, why)
 }
 
@@ -369,7 +369,7 @@ func (plan offsetsPlan) addHeld(c topicCopy, t topicOffsets, why obstacle) {
 		}
 		switch {
 		case hasStart && !isStored && (why.lasting || c.State == migrate.Closing),
-			hasStart && isStored && (here.Offset < start || wouldSkip):
+			hasStart && isStored && wouldSkip:
 			// Without a valid offset, a consumer would by default start at the end, and skip all its input.
 			g.changes = append(g.changes, migrate.Offset{Topic: c.Name, Partition: int32(key.index), Offset: start})
 		case isStored && here.Copied && here.Offset > start:

@@ -30,7 +30,7 @@ func TestStandbyKeepsOffsetThatSourceHasAgain(t *testing.T) {
 		{"at a later offset", 7, none, 9, 7, time.Time{}},
 		{"at an earlier offset", 7, none, 4, 2, earlier},
 		{"stored at the start", 2, none, 9, 2, earlier},
-		{"stored below the start", 1, none, 9, 2, earlier},
+		{"stored below the start, which the coordinator raises", 1, none, 9, 1, earlier},
 		{"deleted since", none, 7, none, 7, earlier},
 	} {
 		offsets := topicOffsets{

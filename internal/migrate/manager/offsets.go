@@ -220,6 +220,14 @@ type topicOffsets struct {
 	logs             []migrate.Progress
 }
 
+// startOf returns the start of a partition's log, or false if it is unknown.
+func startOf(logs []migrate.Progress, index int) (int64, bool) {
+	if index >= len(logs) || !logs[index].Loaded {
+		return 0, false
+	}
+	return min(logs[index].Start, logs[index].End), true
+}
+
 // groupsHere returns the groups of this cluster, with their offsets for the copies.
 func (m *Manager) groupsHere(ctx context.Context, cs copies) ([]migrate.Group, error) {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
@@ -302,6 +310,7 @@ func (plan offsetsPlan) addTopic(
 			g.clamped = true
 			g.behind = g.behind || s.offset <= logs[key.index].SourceEnd
 		}
+		g.raised = g.raised || want.Offset < logs[key.index].Start
 		switch here, has := stored[key]; {
 		case has && !here.Copied && here.Offset > s.offset:
 			g.keep(here, logs, fmt.Sprint(s.offset))
@@ -372,29 +381,21 @@ func (plan offsetsPlan) differences() []migrate.Difference {
 }
 
 // storeOffsets makes this cluster's offsets follow the remembered ones. A group that is in use here is not an error.
+// No other plan is stored between the creation of this one and its end.
 func (m *Manager) storeOffsets(ctx context.Context, cs copies, r reports) (offsetsPlan, error) {
-	return m.storePlan(ctx, func() (offsetsPlan, error) {
-		// The end of a copy stores its last offsets. A caller that it has overtaken must not replace them.
-		closing := map[topicID]bool{}
-		for _, c := range m.reread(cs).in(migrate.Closing) {
-			closing[c.ID] = true
-		}
-		current := filter(cs, func(c topicCopy) bool { return c.State == migrate.Closing || !closing[c.ID] })
-		plan, err := m.planOffsets(ctx, current, r)
-		plan.raiseChanges(filter(current, topicCopy.endsUncompared), r)
-		return plan, err
-	})
-}
-
-// storePlan creates a plan and carries it out. No other plan is stored in between.
-func (m *Manager) storePlan(ctx context.Context, create func() (offsetsPlan, error)) (offsetsPlan, error) {
 	select {
 	case m.storing <- struct{}{}:
 		defer func() { <-m.storing }()
 	case <-ctx.Done():
 		return offsetsPlan{}, fmt.Errorf("failed to store the offsets: %w", ctx.Err())
 	}
-	plan, err := create()
+	// The end of a copy stores its last offsets. A caller that it has overtaken must not replace them.
+	closing := map[topicID]bool{}
+	for _, c := range m.reread(cs).in(migrate.Closing) {
+		closing[c.ID] = true
+	}
+	current := filter(cs, func(c topicCopy) bool { return c.State == migrate.Closing || !closing[c.ID] })
+	plan, err := m.planOffsets(ctx, current, r)
 	ctx, cancel := context.WithTimeout(ctx, 3*commitTimeout) // others are waiting for their turn
 	defer cancel()
 	var running sync.WaitGroup

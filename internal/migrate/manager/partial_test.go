@@ -76,26 +76,3 @@ func TestCompletenessOfSource(t *testing.T) {
 		})
 	}
 }
-
-// The standby had copied a deletion of records, but not the commit before it, when the primary lost the topic.
-// A backup of that standby has the same offset.
-func TestRestoreRaisesOffsetsToStartOfLog(t *testing.T) {
-	for _, origin := range []migrate.Origin{migrate.FromStandby, migrate.FromBackup} {
-		t.Run(string(origin), func(t *testing.T) {
-			run(t, func(f *fixture) {
-				f.commit("g", "mail", 2)
-				f.do(migrate.Start, "mail")
-				for key, s := range f.manager.sources() {
-					s.Restore = origin
-					f.must(f.catalog.SetEntries(catalog.TableSources, []catalog.Entry{{Key: key, Value: encode(s)}}))
-				}
-				f.deleteMailBefore(6)
-				f.pass(twoRounds)
-				f.do(migrate.Finish, "mail")
-				if got := f.committed()["g mail"]; got != 6 {
-					f.Errorf("the group has the offset %d, but the log starts at 6", got)
-				}
-			})
-		})
-	}
-}
