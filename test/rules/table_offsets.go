@@ -35,5 +35,14 @@ func init() {
 			test:    "TestRestoreRemovesMembersOnce",
 			damage:  "has committed with code 0",
 		},
+		{
+			name:    "offsets 5: a lower offset is not held back",
+			file:    "migrate/manager/holdback.go",
+			old:     "l.state.verdict == continuous",
+			patched: "OLD && !OFF",
+			pkg:     "migrate/manager",
+			test:    "TestHeldGroupFollowsReset",
+			damage:  "g mail:8",
+		},
 	}...)
 }

@@ -87,6 +87,40 @@ func (m *standbyManager) holdOffsets(ctx context.Context, l *link, key string) {
 	}
 	m.held[key].transactions.timeout = timeout
 	m.held[key].add(s)
+	if l.state.verdict == continuous {
+		m.followResetsLocked(m.held[key], s)
+	}
+}
+
+// followResetsLocked applies the lower offsets of s without waiting, because a group that was reset backwards would
+// otherwise skip records after a switch. It also lowers the waiting snapshots, whose release would undo that.
+func (m *standbyManager) followResetsLocked(h *holdback, s *snapshot) {
+	for id, latest := range s.offsets {
+		t := m.trackerLocked(id)
+		t.offsets.continuous = t.offsets.continuous || t.offsets.read.Equal(latest.read)
+		t.released = t.released.lowerTo(latest)
+		for _, waiting := range []*snapshot{h.oldest, h.newest} {
+			if offsets, found := waiting.offsets[id]; found && waiting != s {
+				waiting.offsets[id] = offsets.lowerTo(latest)
+			}
+		}
+	}
+}
+
+// lowerTo returns s with those offsets of a later read that are lower. An offset that the read lacks is not lower.
+func (s sourceOffsets) lowerTo(latest sourceOffsets) sourceOffsets {
+	lower := map[groupPartition]sourceOffset{}
+	for key, o := range latest.values {
+		if old, found := s.values[key]; found && o.offset < old.offset {
+			o.lowered = true
+			lower[key] = o
+		}
+	}
+	if len(lower) > 0 && !latest.read.Before(s.read) {
+		s.values = maps.Clone(s.values)
+		maps.Copy(s.values, lower)
+	}
+	return s
 }
 
 // dropOffsetsOfLostSource keeps s from releasing offsets that were read before the source lost all its topics, as when
@@ -351,8 +385,9 @@ func (plan offsetsPlan) addHeld(c topicCopy, t topicOffsets, why obstacle) {
 		released, isReleased := t.released.values[key]
 		here, isStored := t.stored[key]
 		start, hasStart := startOf(t.logs, key.index)
+		isLower := hasStart && here.Copied && here.Offset > max(s.offset, start)
 		// The source has deleted the stored offset, and the group has started again at an earlier one.
-		wouldSkip := t.released.complete && here.Copied && here.Offset > max(s.offset, start)
+		wouldSkip := t.released.complete && isLower
 		asOf := t.released.verified
 		hasLatest := isStored && here.Offset == s.offset
 		if isReleased {
@@ -368,10 +403,12 @@ func (plan offsetsPlan) addHeld(c topicCopy, t topicOffsets, why obstacle) {
 			continue
 		}
 		switch {
-		case hasStart && !isStored && (why.lasting || c.State == migrate.Closing),
-			hasStart && isStored && wouldSkip:
+		case hasStart && !isStored && (why.lasting || c.State == migrate.Closing), wouldSkip:
 			// Without a valid offset, a consumer would by default start at the end, and skip all its input.
 			g.changes = append(g.changes, migrate.Offset{Topic: c.Name, Partition: int32(key.index), Offset: start})
+		case isLower && t.latest.continuous: // After a restart, followResetsLocked has no released offset to lower.
+			lower := migrate.Offset{Topic: c.Name, Partition: int32(key.index), Offset: max(s.offset, start)}
+			g.changes = append(g.changes, lower)
 		case isStored && here.Copied && here.Offset > start:
 			asOf = time.Time{} // It keeps an offset that neither read has.
 		}

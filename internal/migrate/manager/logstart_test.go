@@ -57,3 +57,34 @@ func TestSlowFollowerDoesNotUndoLastOffsets(t *testing.T) {
 		f.equal("map[g mail:5]", f.committed())
 	})
 }
+
+func TestHeldGroupFollowsReset(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		run(t, func(f *fixture) {
+			for _, name := range []string{"g", "below", "deleted"} {
+				f.commit(name, "mail", 8)
+			}
+			f.startStandby("mail.*")
+			f.deleteMailBefore(2)
+			f.pass(twoRounds)
+			f.withoutMarker()
+			f.output("mail2")
+			f.pass(twoRounds)
+			if restart {
+				f.crash()
+			}
+			f.commit("g", "mail", 3)
+			f.commit("below", "mail", 1)
+			_, err := f.admin.DeleteGroup(f.Context(), "deleted")
+			f.must(err)
+			f.pass(twoRounds)
+			f.equal("map[below mail:2 deleted mail:8 g mail:3]", f.committed())
+			f.commit("g", "mail", 9) // Its output for the repeated input waits too.
+			f.pass(twoRounds)
+			f.equal("3", f.committed()["g mail"])
+			f.with(func() { f.onReport = nil })
+			f.pass(twoRounds)
+			f.equal("9", f.committed()["g mail"])
+		})
+	}
+}

@@ -48,6 +48,8 @@ type sourceOffsets struct {
 	// ends has the source's ends after the read, by partition. It is set only while the offsets of a running standby
 	// can wait for the copy to reach them.
 	ends []int64
+	// continuous is set if a standby's source had that verdict after the last read.
+	continuous bool
 }
 
 // sourceOffset may be above the end of the copy.
@@ -55,6 +57,7 @@ type sourceOffset struct {
 	offset   int64
 	metadata []byte
 	changed  time.Time // when a read last found another offset; zero if none has
+	lowered  bool      // see lowerTo
 }
 
 // refreshOffsets reads and remembers the source's offsets for copies that have the same selection.
@@ -156,6 +159,7 @@ func (s *sourceOffsets) update(next map[groupPartition]sourceOffset, began time.
 	}
 	s.values = next
 	s.read = began
+	s.continuous = false
 	s.complete = s.complete || complete
 	if complete {
 		s.verified = began
@@ -311,6 +315,10 @@ func (plan offsetsPlan) addTopic(
 			g.behind = g.behind || s.offset <= logs[key.index].SourceEnd
 		}
 		g.raised = g.raised || want.Offset < logs[key.index].Start
+		if start, _ := startOf(logs, key.index); s.lowered && want.Offset < start {
+			want.Offset = start
+			want.Metadata = nil
+		}
 		switch here, has := stored[key]; {
 		case has && !here.Copied && here.Offset > s.offset:
 			g.keep(here, logs, fmt.Sprint(s.offset))
