@@ -152,9 +152,12 @@ func checkDatabaseFiles(t *testing.T, set object) {
 }
 
 func TestJobOfSingleBroker(t *testing.T) {
-	out, err := newSite(t).helm("template", "job: {args: [check, /data/ottla], claim: backup}", "--show-only", "templates/job.yaml")
+	out, err := newSite(t).helm("template", "job: {args: [restore, /claim/ottla, --data, /data/ottla], claim: backup}", "--show-only", "templates/job.yaml")
 	must(t, err)
-	for _, want := range []string{`claimName: "data-ottla-0"`, `claimName: "backup"`, "mountPath: /claim", "fsGroup: 65532"} {
+	for _, want := range []string{
+		`claimName: "data-ottla-0"`, `claimName: "backup"`, "mountPath: /claim", "fsGroup: 65532",
+		`- "--data"`, "mountPath: /data", "mountPath: /tmp", "name: TMPDIR",
+	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the Job lacks %s:\n%s", want, out)
 		}

@@ -1,12 +1,8 @@
 package cli
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
-	"ottla/internal/base/userfile"
-	"ottla/internal/cli/cmdenv"
 	"ottla/internal/cli/exit"
 	"ottla/internal/cli/inspect"
 	"ottla/internal/cli/output"
@@ -62,20 +58,19 @@ nothing until you have reviewed the settings and lifted the hold.`,
 	}
 	cmd.Flags().BoolVar(&repair, "repair", false, "rebuild corrupt files that can be derived from others")
 	cmd.Flags().BoolVar(&accept, "accept-catalog", false, "accept an older catalog.log, or the loss of its end, and hold all removal")
-	cmd.Flags().StringVar(&broker.FileName, "config", "", "the broker's properties `FILE`, for its defaults of retention")
-	cmd.Flags().StringArrayVar(&broker.Set, "set", nil, "a configuration key of the broker, `KEY=VALUE`; repeatable")
+	addRetentionFlags(cmd, &broker)
 	cmd.Flags().StringVarP(&format, "output", "o", output.Text, "output: text or json")
 	return cmd
 }
 
+func addRetentionFlags(cmd *cobra.Command, broker *config.Input) {
+	cmd.Flags().StringVar(&broker.FileName, "config", "", "the broker's properties `FILE`, for its defaults of retention")
+	cmd.Flags().StringArrayVar(&broker.Set, "set", nil, "a configuration key of the broker, `KEY=VALUE`; repeatable")
+}
+
 // checkDirectory checks dir for a broker with the given configuration, after accepting its catalog if accept is set.
 func checkDirectory(cmd *cobra.Command, env *Env, dir string, in config.Input, repair, accept bool) (_ *inspect.Report, err error) {
-	if in.FileName != "" {
-		if in.File, err = userfile.Read(in.FileName, cmdenv.ConfigBytesMax); err != nil {
-			return nil, fmt.Errorf("configuration file: %w", err)
-		}
-	}
-	broker, err := config.Load(in)
+	broker, err := inspect.LoadConfig(in)
 	if err != nil {
 		return nil, err
 	}

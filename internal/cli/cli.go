@@ -153,7 +153,7 @@ Without a command, ottla starts a broker, as "ottla serve" does: on 127.0.0.1:90
 	root.AddCommand(newServe(env), newVersion(), newTopic(env), newGroup(env), newTxn(env), leakcmd.NewProducers(env), newACL(env), newUser(env), newQuota(env), newBroker(env), newConfigs(env), newProduce(env), newConsume(env), newCheck(env), newDump(env), newConsole(env))
 	cluster := clustercmd.New(env)
 	cluster.AddCommand(newClusterID(env)) // It queries a running broker; the others work on the store.
-	root.AddCommand(cluster)
+	root.AddCommand(cluster, newRestore(env))
 	root.AddCommand(newConsoleConsumer(env), newConsoleProducer(env))
 	root.AddCommand(newReady(env), newBrokerAPIVersions(env))
 	root.AddCommand(leakcmd.NewAutopsy(env))

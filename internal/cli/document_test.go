@@ -40,6 +40,7 @@ var commandGuides = map[string]struct{ worksOn, guide string }{
 	"producers":           {"Ottla", "[Leaks on Ottla](../leaks/on-ottla.md)"},
 	"quota":               {anyCluster, "[Quotas](../operate/quotas.md)"},
 	"ready":               {"Ottla on this machine", "[Health checks](health.md)"},
+	"restore":             {"Ottla's data directory", "[Backups](../operate/back-up.md)"},
 	"schema":              {"Ottla", "[Schema registry](../use/schema-registry.md)"},
 	"serve":               {"", "[First application](../start/first-application.md), [Configuration](configuration.md)"},
 	"storm":               {anyCluster, "[Storm](../leaks/storm.md)"},

@@ -30,6 +30,10 @@ const ProducersDir = producersDir
 // LockName is the name of the file that a running process has locked.
 const LockName = lockName
 
+// UnfinishedRestoreName is the name of the catalog in a copy that `ottla restore` has not finished. It is not hidden,
+// so that earlier versions reject the directory too.
+const UnfinishedRestoreName = catalog.LogName + ".unfinished-restore"
+
 // cleanContent is the whole marker: its format version, for people to read.
 const cleanContent = "ottla clean stop, format 1\n"
 
@@ -72,6 +76,9 @@ func checkDirectory(fsys disk.FS, dir string) error {
 func LostCatalog(fsys disk.FS, dir string) error {
 	if _, err := fsys.Stat(filepath.Join(dir, catalog.LogName)); !errors.Is(err, fs.ErrNotExist) {
 		return nil
+	}
+	if hasFile(fsys, dir, UnfinishedRestoreName) {
+		return fmt.Errorf("%s is an unfinished restore, and may lack data; if `ottla restore` no longer runs, repeat it", dir)
 	}
 	for _, own := range []string{cleanName, producersDir, groupsDir} {
 		if _, err := fsys.Stat(filepath.Join(dir, own)); err == nil {

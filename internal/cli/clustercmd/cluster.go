@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/phrase"
 	"ottla/internal/base/versions"
 	"ottla/internal/cli/cmdenv"
 	"ottla/internal/cli/exit"
@@ -18,6 +19,7 @@ import (
 	"ottla/internal/cli/output"
 	"ottla/internal/cli/usage"
 	"ottla/internal/node/clustertool"
+	"ottla/internal/node/config"
 )
 
 // New returns the command `ottla cluster`.
@@ -45,7 +47,7 @@ gives a store with several volumes. The import needs up to 2 GiB for temporary f
 
 Stop the directory's broker first, and start the cluster's brokers afterwards. If the import is
 interrupted, run the same command again. Settings that were made for a single broker's id become
-cluster-wide defaults.
+cluster-wide defaults. Before it copies, the command lists what you must decide after a restore.
 
 With --log, the command first tests that database, which the brokers can then use as store.log.`,
 		Example: "  ottla cluster import ./ottla-data --store s3://bucket/orders",
@@ -59,7 +61,8 @@ With --log, the command first tests that database, which the brokers can then us
 			}
 			printServer(cmd.ErrOrStderr(), &server)
 		}
-		if err := clustertool.Import(ctx, env.FS, args[0], store, logger); err != nil {
+		announce := func() { printDecisions(cmd, env, args[0], store) }
+		if err := clustertool.AnnounceAndImport(ctx, env.FS, args[0], store, logger, announce); err != nil {
 			return err
 		}
 		notes := inspect.ExportDifferences(ctx, env.FS, args[0])
@@ -87,6 +90,17 @@ With --log, the command first tests that database, which the brokers can then us
 		output.PrintLine(out, "the store is at level %d; start all brokers with the URL of the database as store.log", moved.Level)
 		return nil
 	})
+}
+
+// printDecisions writes to standard error, because scripts read the result of an import from standard output.
+func printDecisions(cmd *cobra.Command, env *cmdenv.Env, dir, store string) {
+	w := cmd.ErrOrStderr()
+	given := config.Input{FileName: cmd.Flag("config").Value.String(), Environ: env.Environ}
+	broker, err := inspect.GivenDefaults(env.FS, dir, given)
+	if err != nil {
+		output.PrintLine(w, "note: the preview of retention ignores the given settings: %v", err)
+	}
+	inspect.PrintDecisions(cmd.Context(), w, env.FS, dir, broker, "ottla serve --store "+phrase.ShellWord(store))
 }
 
 func newClusterExport(env *cmdenv.Env) *cobra.Command {

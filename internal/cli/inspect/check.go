@@ -5,6 +5,8 @@
 //	check.go    the catalog, the logs, and the order of the checks
 //	catalog.go  the end of the catalog, and the acceptance of its loss
 //	retention.go previews what retention would delete
+//	forecast.go the same for a restore, with the groups that it affects
+//	decisions.go prints what the operator must decide at a restore
 //	recovery.go simulates the next startup's recovery after a crash
 //	stores.go   compares the cold stores of producers and groups with their logs
 //	losses.go   the losses that a broker has recorded
@@ -86,15 +88,22 @@ func (r *Report) Left() (left int) {
 	return left
 }
 
+// checkOptions select the kind of check.
+type checkOptions struct {
+	repair bool
+	broker *config.Config // nil disables the preview of retention
+	backup bool           // see CheckBackup
+}
+
 // check holds the state of one call to Check.
 type check struct {
+	checkOptions
 	fs     disk.FS
 	dir    string
-	repair bool
 	report Report
 
-	broker       *config.Config // nil disables the preview of retention
-	catalogShort bool           // the catalog has lost its newest changes
+	previewFailure error // why the preview of retention is incomplete
+	catalogShort   bool  // the catalog has lost its newest changes
 
 	view  *catalog.View
 	names []string // sorted entries of the data directory
@@ -134,17 +143,46 @@ func CheckForBroker(
 	if err != nil {
 		return nil, err
 	}
-	return checkVolume(ctx, fsys, dir, share, repair, broker)
+	return checkVolume(ctx, fsys, dir, share, checkOptions{repair: repair, broker: broker})
 }
 
 // CheckVolume is like Check, for a data directory that must hold the given share. Zero means the share of its catalog.
 func CheckVolume(ctx context.Context, fsys disk.FS, dir string, share layout.Share, repair bool) (*Report, error) {
-	return checkVolume(ctx, fsys, dir, share, repair, nil)
+	return checkVolume(ctx, fsys, dir, share, checkOptions{repair: repair})
 }
 
-func checkVolume(
-	ctx context.Context, fsys disk.FS, dir string, share layout.Share, repair bool, broker *config.Config,
-) (*Report, error) {
+// CheckBackup is like Check, for a directory that the caller has locked. It never puts temporary files there.
+func CheckBackup(ctx context.Context, fsys disk.FS, dir string) (*Report, error) {
+	return checkVolume(ctx, fsys, dir, layout.Whole, checkOptions{backup: true})
+}
+
+func newCheck(fsys disk.FS, dir string, view *catalog.View, o checkOptions) *check {
+	return &check{
+		fs:           fsys,
+		dir:          dir,
+		checkOptions: o,
+		view:         view,
+		logs:         map[string]*logState{},
+		report: Report{
+			Directory: dir,
+			ClusterID: view.ClusterID,
+			Topics:    len(view.Topics),
+			Problems:  []Problem{},
+			share:     view.Share,
+		},
+		producers: store{name: node.ProducersDir, label: "store of producer entries", derivedFrom: "the logs"},
+		groups:    store{name: node.GroupsDir, label: "store of consumer groups", derivedFrom: node.OffsetsTopic},
+	}
+}
+
+func (c *check) lock() (io.Closer, error) {
+	if c.backup {
+		return io.NopCloser(nil), nil
+	}
+	return lockExisting(c.fs, filepath.Join(c.dir, node.LockName), c.repair)
+}
+
+func checkVolume(ctx context.Context, fsys disk.FS, dir string, share layout.Share, o checkOptions) (*Report, error) {
 	inStore := disk.IsOrdered(fsys)
 	if inStore {
 		// Data that was imported without crash recovery may contain torn writes, so hide the Ordered method of its file
@@ -168,28 +206,12 @@ func checkVolume(
 	if err := narrow(view, share); err != nil {
 		return nil, err
 	}
-	c := &check{
-		fs:     fsys,
-		dir:    dir,
-		repair: repair,
-		broker: broker,
-		view:   view,
-		logs:   map[string]*logState{},
-		report: Report{
-			Directory: dir,
-			ClusterID: view.ClusterID,
-			Topics:    len(view.Topics),
-			Problems:  []Problem{},
-			share:     view.Share,
-		},
-		producers: store{name: node.ProducersDir, label: "store of producer entries", derivedFrom: "the logs"},
-		groups:    store{name: node.GroupsDir, label: "store of consumer groups", derivedFrom: node.OffsetsTopic},
-	}
-	lock, err := lockExisting(fsys, filepath.Join(dir, node.LockName), repair)
+	c := newCheck(fsys, dir, view, o)
+	lock, err := c.lock()
 	switch {
 	case errors.Is(err, disk.ErrLocked):
 		return nil, inUse(dir)
-	case err != nil && repair:
+	case err != nil && c.repair:
 		return nil, err
 	case err != nil: // continue without the lock, which some file systems do not support
 		c.note("failed to lock the directory; the results are valid only if no broker is using it: %v", err)
@@ -345,7 +367,7 @@ func (c *check) log(t catalog.TopicView, p catalog.PartitionView, audit *pidstor
 	state := &logState{}
 	c.logs[p.Dir] = state
 	dir := filepath.Join(c.dir, p.Dir)
-	if _, err := c.recovered.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+	if c.isUnwritten(p) {
 		// A missing directory is normal if the partition was never written. If it did have records, comparePartition
 		// reports the loss, because the checkpoint of the producer state is then past the end of the log.
 		return nil

@@ -20,6 +20,14 @@ type Removal struct {
 	RetentionBytes int64  `json:"retention_bytes"`
 }
 
+func (r Removal) text() string {
+	text := fmt.Sprintf("offsets %d to %d of %s", r.FirstOffset, r.LastOffset, r.Partition)
+	if r.All {
+		text += " (all its records)"
+	}
+	return text
+}
+
 // previewRetention reports what retention would delete now, if no hold prevented it. It runs the broker's own code, on
 // a view that keeps all changes in memory.
 func (c *check) previewRetention(ctx context.Context) error {
@@ -30,15 +38,10 @@ func (c *check) previewRetention(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	logs, err := seglog.OpenStore(seglog.Options{
-		FS:           overlay(c.recovered, c.dir, recoveryBytesMax),
-		Dir:          c.dir,
-		OpenFilesMax: recoveryFilesMax,
-		FreeBytesMin: -1,
-		JournalBytes: -1,
-	})
+	logs, err := c.openLogsInMemory()
 	if err != nil {
 		c.note("failed to find out what retention would delete: %v", err)
+		c.previewFailure = err
 		return nil
 	}
 	var compacted, unknown []string
@@ -52,14 +55,15 @@ func (c *check) previewRetention(ctx context.Context) error {
 			compacted = append(compacted, t.Name)
 		}
 		for _, p := range t.Partitions {
-			state := c.logs[p.Dir]
-			isEmpty := state == nil || state.end <= state.Start
+			state := c.logs[p.Dir] // nil in a forecast
+			isEmpty := c.isUnwritten(p) || (state != nil && state.end <= state.Start)
 			keepsAll := config.RetentionMillis < 0 && config.RetentionBytes < 0
 			if ctx.Err() != nil || isEmpty || keepsAll {
 				continue
 			}
 			if err := c.retain(logs, t, p, config); err != nil {
 				unknown = append(unknown, p.Dir)
+				c.previewFailure = fmt.Errorf("%s: %w", p.Dir, err)
 			}
 		}
 		c.noteRemovals(t.Name, c.report.Retention[before:])
@@ -80,15 +84,32 @@ func (c *check) previewRetention(ctx context.Context) error {
 	return errors.Join(ctx.Err(), logs.Close())
 }
 
-// retain applies retention to one partition, and adds the result to the report.
-func (c *check) retain(logs *seglog.Store, t catalog.TopicView, p catalog.PartitionView, config *seglog.Config) error {
-	l, err := logs.OpenLog(seglog.OpenOptions{
+// openLogsInMemory opens the recovered logs on a view that keeps all changes in memory.
+func (c *check) openLogsInMemory() (*seglog.Store, error) {
+	return seglog.OpenStore(seglog.Options{
+		FS:           overlay(c.recovered, c.dir, recoveryBytesMax),
+		Dir:          c.dir,
+		OpenFilesMax: recoveryFilesMax,
+		FreeBytesMin: -1,
+		JournalBytes: -1,
+	})
+}
+
+func (c *check) openLog(
+	logs *seglog.Store, t catalog.TopicView, p catalog.PartitionView, config *seglog.Config,
+) (*seglog.Log, error) {
+	return logs.OpenLog(seglog.OpenOptions{
 		Name:        p.Dir,
 		TopicID:     t.ID,
 		Config:      config,
 		EpochBase:   t.Import.EpochBase,
 		LeaderEpoch: t.Import.EpochBase + c.view.Run,
 	})
+}
+
+// retain applies retention to one partition, and adds the result to the report.
+func (c *check) retain(logs *seglog.Store, t catalog.TopicView, p catalog.PartitionView, config *seglog.Config) error {
+	l, err := c.openLog(logs, t, p, config)
 	if err != nil {
 		return err
 	}
@@ -120,11 +141,7 @@ func (c *check) noteRemovals(topic string, removals []Removal) {
 	}
 	var ranges []string
 	for _, r := range removals {
-		text := fmt.Sprintf("offsets %d to %d of %s", r.FirstOffset, r.LastOffset, r.Partition)
-		if r.All {
-			text += " (all its records)"
-		}
-		ranges = append(ranges, text)
+		ranges = append(ranges, r.text())
 	}
 	c.note("retention would delete at once from %s, with retention.ms=%d and retention.bytes=%d: %s",
 		topic, removals[0].RetentionMs, removals[0].RetentionBytes, someOf(ranges))

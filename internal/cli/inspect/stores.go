@@ -135,7 +135,10 @@ func (c *check) openScratch() (scratch *coldstate.Store, dir string, note []stri
 	if scratch, dir, err = c.openScratchIn(os.TempDir()); err == nil {
 		return scratch, dir, nil, nil
 	}
-	scratch, dir, fallbackErr := c.openScratchIn(c.dir)
+	fallbackErr := err
+	if !c.backup {
+		scratch, dir, fallbackErr = c.openScratchIn(c.dir)
+	}
 	if fallbackErr != nil {
 		return nil, "", nil, fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
 	}

@@ -43,6 +43,7 @@ func (p migrationReport) printNextStep() {
 		p.paragraph("%s Nothing was changed. To start the copy, run:", estimateWords(p.Estimate))
 		p.suggest(migrate.Start)
 	case startsCopy && len(p.inState(migrate.Copying)) > 0:
+		p.printStandbyDuties()
 		p.paragraph("%s being copied, and read-only here until the cut-over. To follow the copy, run:", topicsAre(p.inState(migrate.Copying)))
 		p.suggest(migrate.Status)
 	case p.dryRun && len(p.inState(migrate.Copying, migrate.Stopped)) > 0:
@@ -185,7 +186,7 @@ func (p migrationReport) printCompleteUntil(until time.Time) {
 }
 
 func (p migrationReport) afterFinish() {
-	p.printCompleteness(func(t migrate.Topic) bool { return t.Forced && !t.Backup })
+	p.printCompleteness(isForced)
 	restored := "restored"
 	if slices.ContainsFunc(p.Differences, migrate.Difference.IsPartialSource) {
 		restored = "restored only in part (see the warnings)"
@@ -205,10 +206,12 @@ func (p migrationReport) afterFinish() {
 	if p.all(isRestore) {
 		p.paragraph("%s %s, and open for writes. Stop the broker that serves the backup, and repeat any later erasure.",
 			topicsAre(p.inState(migrate.Finished, migrate.Aborted)), restored)
-		output.PrintLine(p.out, "Restart the clients of the restored topics. When all consumers have started, run:")
+		output.PrintLine(p.out, "Restart the clients of the restored topics. To remove the copies from the status, run:")
 		p.suggest(migrate.Forget)
 		return
 	}
+	p.printForcedSteps()
+	p.printStepsAfterSwitch()
 	p.paragraph("%s open for writes. Point the clients at Ottla. To see whether any still writes to the source, run:",
 		topicsAre(p.inState(migrate.Finished, migrate.Aborted)))
 	p.suggest(migrate.Status)

@@ -67,7 +67,14 @@ func importSources(fsys disk.FS, dir string) (all []importSource, err error) {
 }
 
 // Import copies the data directory of a stopped broker, or an export, into an empty object store. It only reads dir.
-func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slog.Logger) (err error) {
+func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slog.Logger) error {
+	return AnnounceAndImport(ctx, fsys, dir, location, logger, func() {})
+}
+
+// AnnounceAndImport is like Import. It calls announce when it has locked dir, and before it copies anything.
+func AnnounceAndImport(
+	ctx context.Context, fsys disk.FS, dir, location string, logger *slog.Logger, announce func(),
+) (err error) {
 	all, err := importSources(fsys, dir)
 	if err != nil {
 		return err
@@ -115,6 +122,7 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 	if recovered, err = withSharedSettings(fsys, recovered, all[0], logger); err != nil {
 		return err
 	}
+	announce()
 	err = volume.ImportAll(ctx, o, uint32(len(all)), func(number uint32, to disk.FS, toDir string) (err error) {
 		from := all[number]
 		if number > 0 {
@@ -173,7 +181,7 @@ func makeImportTemp(fsys disk.FS, dir string) (string, error) {
 	return "", fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
 }
 
-// sourceLock keeps brokers away from the directory that Import reads.
+// sourceLock keeps brokers away from the directory that an import or a restore reads.
 type sourceLock struct {
 	fs   disk.FS
 	dir  string
@@ -194,7 +202,7 @@ func (l *sourceLock) take() (err error) {
 // verify returns an error if a broker has started on the directory since take. Every broker creates the lock file.
 func (l *sourceLock) verify() error {
 	if _, err := l.fs.Stat(filepath.Join(l.dir, node.LockName)); l.held == nil && err == nil {
-		return fmt.Errorf("%w: a broker has started on %s during the import; stop it, and import again", node.ErrInUse, l.dir)
+		return fmt.Errorf("%w: a broker has started on %s during this command; stop it, and run the command again", node.ErrInUse, l.dir)
 	}
 	return nil
 }
