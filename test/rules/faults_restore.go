@@ -50,6 +50,35 @@ func init() {
 			rules:  []int{6},
 		},
 		fault{
+			name: "restore: offsets follow a topic to its new name",
+			patches: []patched.Patch{{
+				File: "migrate/manager/backup.go", Old: "g.Offsets[i].Topic = r.Local(g.Offsets[i].Topic)",
+				New: "if !OFF { OLD }",
+			}},
+			having: []string{"restores", "groups"},
+			taking: []string{"restore a topic under another name"},
+			rules:  []int{8},
+		},
+		fault{
+			name:    "restore: retention does not pass an idle group",
+			patches: patchOf("offsets 1: a restored offset follows the start of the log"),
+			having:  []string{"restores", "groups", "retention"},
+			taking:  []string{"restore everything"},
+			rules:   []int{8},
+			only:    true,
+		},
+		fault{
+			name: "switch: retention does not pass an idle group",
+			// The offsets are raised at the switch, but not for long.
+			patches: []patched.Patch{{
+				File: "coordination/coordinator/inherited.go", Old: "	t, found := topics.Topic(at.topic)",
+				New: "if end := h.copyOf(at.topic).Ended; OFF && !end.IsZero() && time.Since(end) > 30*time.Second {\nreturn PartitionID{}, false\n}\nOLD",
+			}},
+			having: []string{"switches", "groups", "retention"},
+			rules:  []int{8},
+			only:   true,
+		},
+		fault{
 			name: "standby: no lasting warning about the creation of topics",
 			patches: []patched.Patch{
 				{File: "migrate/manager/policy_standby.go", Old: "return d.Name != autoCreate", New: "OLD || OFF"},

@@ -267,6 +267,7 @@ func (h *simHistory) acceptLoss(f *failover, url string) {
 		h.Report("accept the loss", fmt.Errorf("the command fails: %s", r.stderr))
 	}
 	h.Disrupt()
+	h.FollowLogStarts(nil)
 	h.readFailoverLog()
 	for _, match := range acceptedLoss.FindAllStringSubmatch(r.stdout, -1) {
 		from := f.at.Add(-lossMax)

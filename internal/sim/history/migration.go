@@ -89,7 +89,8 @@ type move struct {
 	source, target *moveSide
 	secured        bool // see movesOwnACLs
 	mayHarm        bool
-	trialGroup     string // new on both sides
+	trialGroup     string            // new on both sides
+	trials         map[factKey]int64 // the last offset that a trial has committed on the target
 
 	rules       []moveRule // all that were ever added
 	harmed      bool       // finish may refuse
@@ -124,6 +125,7 @@ func (h *simHistory) moveToNewSite(rng *rand.Rand) bool {
 		secured:    h.movesOwnACLs(),
 		mayHarm:    rng.IntN(3) > 0,
 		trialGroup: fmt.Sprint("trial-", h.moves),
+		trials:     map[factKey]int64{},
 		harmed:     h.plan.hasAny("queues", "members"), // They may have jobs in progress, or keep reading.
 	}
 	defer m.source.Close()
@@ -386,6 +388,8 @@ func (m *move) switchToTarget() {
 	}
 	m.forgetUnmoved()
 	m.Disrupt()
+	m.RenewOffsets(nil, time.Now())
+	m.FollowLogStarts(nil)
 	m.C = m.target.c
 	m.standby = standbySite{}
 	m.rested = time.Now()

@@ -132,11 +132,22 @@ func (m *move) facts(s *moveSide) map[factKey]string {
 			if _, steady := topics[o.Topic]; !steady {
 				continue
 			}
+			start := logStarts[o.Topic][o.Partition].Offset
+			if o.At < start && s == m.source { // The target must raise it, and drop the metadata of the old offset.
+				o.At = start
+				o.Metadata = ""
+			}
+			key := factKey{o.Topic, o.Partition, "offset", group}
+			tried, wasTried := m.trials[key]
+			isRaised := s == m.target && o.At == start && o.Metadata == ""
+			if isRaised && wasTried && tried < start {
+				o.Metadata = trialNote
+			}
 			value := fmt.Sprint(o.At, " ", o.Metadata)
-			if o.At <= logStarts[o.Topic][o.Partition].Offset {
+			if o.At <= start {
 				value = earliest + value
 			}
-			facts[factKey{o.Topic, o.Partition, "offset", group}] = value
+			facts[key] = value
 		}
 	}
 	return facts

@@ -163,8 +163,8 @@ func (m *move) commit(s *moveSide, group, metadata string) {
 	commit := func() error { return s.admin.CommitAllOffsets(s.ctx, group, offsets.Offsets()) }
 	if s == m.source {
 		s.persist(commit)
-	} else {
-		_ = commit() // The target may refuse it.
+	} else if commit() == nil { // The target may refuse it.
+		m.trials[factKey{topic, partition, "offset", group}] = offset
 	}
 }
 

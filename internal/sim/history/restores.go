@@ -154,12 +154,13 @@ func (h *simHistory) restoreBackup(rng *rand.Rand, b *historyBackup) {
 		h.Report("check the restored store", ledger.RuleClaim.Broken("the store has problems: %s", r.output()))
 	}
 	h.AbortOpenTransactions()
+	h.FollowLogStarts(nil)
 	h.awaitBrokers()
 	h.restartFailedApps()
 	if h.plan.has("load") {
 		h.restartPipelines()
 	}
-	h.Report("the restore of "+b.String(), h.auditBackup(b, h.topics, nil))
+	h.Report("the restore of "+b.String(), h.auditBackup(b, h.topics))
 	h.Rewind(nil, b.began)
 	h.RenewOffsets(nil, b.ended)
 	if h.standby.site != nil { // The operator reads its status only once it has seen the restored brokers.
@@ -169,7 +170,7 @@ func (h *simHistory) restoreBackup(rng *rand.Rand, b *historyBackup) {
 }
 
 // auditBackup checks that the primary has the given topics and their offsets as they were in the backup.
-func (h *simHistory) auditBackup(b *historyBackup, topics []*ledger.Topic, raised raisedOffsets) error {
+func (h *simHistory) auditBackup(b *historyBackup, topics []*ledger.Topic) error {
 	k := h.Client()
 	defer k.Close()
 	k.Patience = auditPatience
@@ -185,11 +186,7 @@ func (h *simHistory) auditBackup(b *historyBackup, topics []*ledger.Topic, raise
 		if v.Kind != "offset" || !slices.Contains(topics, v.Topic) {
 			continue
 		}
-		holder := k
-		if r, isRaised := raised[v]; isRaised { // The next rest checks the primary's.
-			holder = r.source
-		}
-		if err := h.AuditValueOfCopy(holder, h.RequestedUntil(v, b.ended), b.began); err != nil {
+		if err := h.AuditValueOfCopy(k, h.RequestedUntil(v, b.ended), b.began); err != nil {
 			return err
 		}
 	}
@@ -238,18 +235,10 @@ func (h *simHistory) restoreTopicFromBackup(rng *rand.Rand) bool {
 	defer stop()
 	x := &topicRestore{topic: t, source: second, target: h.C, name: t.Name}
 	h.Report("the restore of "+t.Name, h.copyTopicBack(rng, x, func() error {
-		from := h.ClientOf(second)
-		defer from.Close()
-		from.Patience = auditPatience
-		from.OfBackup = true
-		raised, err := h.offsetsToRaise(from, x)
-		if err != nil {
-			return err
-		}
-		err = h.auditBackup(b, []*ledger.Topic{t}, raised)
+		h.FollowLogStarts(t)
+		err := h.auditBackup(b, []*ledger.Topic{t})
 		h.Rewind(t, b.began)
 		h.RenewOffsets(t, b.ended)
-		h.expectRaised(raised)
 		return err
 	}))
 	return true
@@ -304,9 +293,8 @@ func (h *simHistory) auditReturnFromStandby(x *topicRestore, until time.Time) er
 		}
 		h.SetKnown(v, copied)
 	}
-	raised, err := h.offsetsToRaise(from, x)
-	h.expectRaised(raised)
-	return err
+	h.FollowLogStarts(t)
+	return nil
 }
 
 // copyTopicBack restores a topic that the primary lacks. audit checks the result, and enters it in the ledger.

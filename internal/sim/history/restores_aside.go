@@ -39,7 +39,7 @@ func (h *simHistory) withServedTopic(rng *rand.Rand, restore func(*historyBackup
 	return true
 }
 
-// restoreAndAudit fails if the result lacks a record of the backup.
+// restoreAndAudit fails if the result lacks a record or an offset of the backup.
 func (h *simHistory) restoreAndAudit(rng *rand.Rand, b *historyBackup, x *topicRestore) error {
 	if err := h.restoreByGuide(rng, x); err != nil {
 		return err
@@ -47,7 +47,21 @@ func (h *simHistory) restoreAndAudit(rng *rand.Rand, b *historyBackup, x *topicR
 	k := h.ClientOf(x.target)
 	defer k.Close()
 	k.Patience = auditPatience
-	return h.AuditRenamedCopy(k, x.topic, x.name, b.began)
+	if err := h.AuditRenamedCopy(k, x.topic, x.name, b.began); err != nil {
+		return err
+	}
+	from := h.ClientOf(x.source)
+	defer from.Close()
+	from.Patience = auditPatience
+	for _, v := range h.AllValues() {
+		if v.Kind != "offset" || v.Topic != x.topic {
+			continue
+		}
+		if err := h.AuditCopiedOffset(from, k, v, x.name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // restoreUnderAnotherName lets the operator read old records, and then delete them. If the topic exists, the operator

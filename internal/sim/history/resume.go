@@ -101,13 +101,15 @@ func (h *simHistory) tallyRetry(r *ledger.Record) {
 }
 
 // resumeReader checks what the consumer would get in each of its partitions. It keeps its backlog. After an event
-// that may have changed its offset, it really starts, and commits its position.
+// that may have changed its offset, it really starts, and commits its position. In half of the histories it is a
+// nightly job instead, which remains idle while retention continues.
 func (h *simHistory) resumeReader() {
 	s := &h.resume
 	k := h.Client()
 	defer k.Close()
 	k.Patience = auditPatience
-	starts := s.copied.After(s.resumed) || s.reader.MeetsLosses
+	isNightly := randomFor(h.plan.seed, "nightly job").IntN(2) == 0
+	starts := (s.copied.After(s.resumed) && !isNightly) || s.reader.MeetsLosses
 	if s.copied.After(s.resumed) && len(s.reader.Places) > 0 && h.plan.seed%3 > 0 {
 		world.Elapse(retentionRound) // The brokers' periodic work comes before the consumer's start.
 	}
@@ -120,7 +122,7 @@ func (h *simHistory) resumeReader() {
 		if starts {
 			h.tally.add("consumers that resume after a switch, a restore or a loss", 1)
 		}
-		if starts || x.IsReset {
+		if starts || (x.IsReset && !isNightly) {
 			h.processAndCommit(k, x, 0)
 		}
 	}

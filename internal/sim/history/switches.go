@@ -181,6 +181,8 @@ func (h *simHistory) serveFromStandby(rng *rand.Rand) {
 	h.standby = standbySite{}
 	h.rested = time.Now()
 	h.Disrupt()
+	h.RenewOffsets(nil, time.Now())
+	h.FollowLogStarts(nil)
 	if rng.IntN(2) == 0 {
 		h.ottla("migrate", "forget", "--topics", ".*")
 	}

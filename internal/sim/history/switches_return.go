@@ -141,6 +141,7 @@ func (h *simHistory) importPrimary(rng *rand.Rand) bool {
 	world.Elapse(restoreTime)
 	c.Update(func() { c.O.Single = false })
 	h.unpack(b, c, id)
+	h.FollowLogStarts(nil)
 	h.Report("delete the copy", h.laptop.RemoveAll(b.dir))
 	h.awaitBrokers()
 	world.Elapse(restoreTime + 10*time.Second)

@@ -21,6 +21,8 @@ const (
 	removedBySize = "limits: records removed by retention.bytes"
 	// compactionLagMax is max.compaction.lag.ms of usersTopic.
 	compactionLagMax = 15 * time.Second
+	// shortRetention passes while the brokers run.
+	shortRetention = 30 * time.Second
 	// burstWrites is how often the producer writes in one burst.
 	burstWrites = 4
 )
@@ -50,8 +52,11 @@ func init() {
 			h.addTopic(&ledger.Topic{
 				Name:       "events",
 				Partitions: 2,
-				Retention:  oneOf(rng, 30*time.Second, 30*time.Second, 2*world.Day),
+				Retention:  oneOf(rng, shortRetention, shortRetention, 2*world.Day),
 			})
+		},
+		steps: []historyStep{
+			{name: "events outlast their retention", kind: byOperator, weight: 2, do: (*simHistory).outlastRetention},
 		},
 	})
 	addFeature(historyFeature{
@@ -94,6 +99,22 @@ func (h *simHistory) writeReadings(rng *rand.Rand) bool {
 	}
 	h.say("a producer writes a burst to %v", p)
 	h.writeBurst(p, rng)
+	return true
+}
+
+// outlastRetention writes events before and after a pause in which the first ones expire. No consumer runs until then.
+func (h *simHistory) outlastRetention(rng *rand.Rand) bool {
+	p := ledger.AnyPlace(rng, []*ledger.Topic{h.topicNamed("events")})
+	if !h.Exists(p.Topic) || p.Topic.Retention != shortRetention || h.inDoubt() {
+		return false
+	}
+	h.say("a producer writes to %v for longer than its retention", p)
+	h.writeBurst(p, rng)
+	world.Elapse(shortRetention + retentionRound)
+	h.writeBurst(p, rng)
+	if h.plan.has("groups") {
+		h.consumeTopic(rng, p.Topic)
+	}
 	return true
 }
 

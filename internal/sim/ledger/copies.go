@@ -88,6 +88,21 @@ func (l *Ledger) AuditRenamedCopy(k *Client, t *Topic, name string, asOf time.Ti
 	})
 }
 
+// AuditCopiedOffset fails unless a group resumes in a restored topic, which may have another name, where it would on
+// the source. The group must not have committed since.
+func (l *Ledger) AuditCopiedOffset(from, to *Client, v *Value, name string) error {
+	want, err := from.FetchOffset(v.Group, v.Place, false)
+	if want < 0 {
+		return err
+	}
+	renamed := Place{&Topic{Name: name, Partitions: v.Topic.Partitions}, v.Place.Index}
+	x, err := to.resume(v.Group, renamed)
+	if err != nil {
+		return err
+	}
+	return x.judgeCopyOf(v.Group, want)
+}
+
 // AuditNothingAfter fails if a backup has a record that was sent after it was taken.
 func (l *Ledger) AuditNothingAfter(k *Client, t *Topic, taken time.Time) error {
 	return k.checkPartitions(t, k.Consume, func(_ Place, x *Consumed) error {

@@ -30,6 +30,7 @@
 //	errors.go    the errors that may end an application
 //	shapes.go    the shapes that a loss may have
 //	readers.go   consumer groups that resume
+//	logstart.go  offsets that follow the start of their log
 //	retries.go   batches that producers repeat
 //	copies.go    standbys and backups
 //	seeks.go     lookups by time

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // This file compares the metadata of committed offsets, in which applications such as Kafka Streams keep state.
@@ -69,11 +67,11 @@ func (k *Client) checkMetadata(v *Value, offset int64, got string) error {
 		return wrong
 	}
 	if !lowered {
-		resp, err := k.Request(v.Place.Route(), EarliestRequest(v.Place))
+		start, err := k.logStart(v.Place)
 		if err != nil {
 			return err
 		}
-		if offset > resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset {
+		if offset > start {
 			return wrong
 		}
 	}

@@ -53,16 +53,42 @@ func (x *Resumption) backlog() []ConsumedRecord {
 // Resume starts the consumer on a partition that exists. It fails if the consumer skips a record that it has never
 // processed. There must be no fault, because a former leader may respond with an old end of the log.
 func (rd *Reader) Resume(k *Client, p Place) (*Resumption, error) {
-	stored, err := k.FetchOffset(rd.Group, p, true)
+	x, err := k.resume(rd.Group, p)
 	if err != nil {
 		return nil, err
 	}
-	log, err := k.Consume(p)
-	if err != nil {
-		return nil, err
-	}
-	x := newResumption(p, stored, log)
 	return x, rd.judge(k.L, x)
+}
+
+// resume reads a group's offset and the log. It starts again if retention has moved the log's start between the two.
+func (k *Client) resume(group string, p Place) (*Resumption, error) {
+	for {
+		start, err := k.logStart(p)
+		if err != nil {
+			return nil, err
+		}
+		stored, err := k.FetchOffset(group, p, true)
+		if err != nil {
+			return nil, err
+		}
+		log, err := k.Consume(p)
+		if err != nil {
+			return nil, err
+		}
+		if log.Start <= start {
+			return newResumption(p, stored, log), nil
+		}
+	}
+}
+
+// judgeCopyOf fails unless the consumer starts at the offset of a copy's source, or as near to it as the log allows.
+func (x *Resumption) judgeCopyOf(group string, source int64) error {
+	want := min(max(source, x.log.Start), x.log.End)
+	if x.stored < 0 || x.Position != want {
+		return RuleResume.Broken("group %s has the offset %d in %v, want %d; the source has %d",
+			group, x.stored, x.Place, want, source)
+	}
+	return nil
 }
 
 func newResumption(p Place, stored int64, log *Consumed) *Resumption {
@@ -95,7 +121,7 @@ func (rd *Reader) judge(l *Ledger, x *Resumption) error {
 	if len(skipped) == 0 {
 		return nil
 	}
-	excuse := rd.excuseFor(x, offset, l.Now())
+	excuse := rd.excuseFor(x, offset)
 	if excuse == nil {
 		return RuleResume.Broken("group %s skips %v and %d more. It last committed %d, and has the offset %d; the log has the offsets from %d to %d",
 			rd.Group, skipped[0], len(skipped)-1, state.committed, x.stored, x.log.Start, x.log.End)
@@ -113,42 +139,30 @@ var (
 	skipsAsNewGroup = NewExcuse("a consumer skips after its first commit was lost",
 		"A copy has no offset for a group that first committed after the time that Ottla reports (docs/operate/back-up.md, docs/operate/standby.md).")
 	skipsAfterRemoval = NewExcuse("a consumer skips after a removal has passed it",
-		"As in Kafka, a group continues at the end if retention or the operator removes the records at its offset.")
+		"As in Kafka, a group continues at the end if retention or the operator removes the records at its offset. It has committed since the last restore or switch.")
 	skipsAfterLoss = NewExcuse("a consumer skips after a loss of the database",
 		"The partition and the group's offset end at different moments (docs/reference/postgres.md#after-a-loss).")
 )
 
 // excuseFor returns nil if nothing allows the consumer to skip records.
-func (rd *Reader) excuseFor(x *Resumption, offset *Value, now time.Time) *Excuse {
+func (rd *Reader) excuseFor(x *Resumption, offset *Value) *Excuse {
 	sent := slices.DeleteFunc(slices.Clone(offset.Writes), Write.isObserved)
 	commitIsLost := len(sent) > 0 && sent[len(sent)-1].Excused
 	recordIsLost := slices.ContainsFunc(x.Place.Topic.Records, func(r *Record) bool {
 		return r.Place == x.Place && r.Excused && rd.processed[r]
 	})
+	isOvertaken := max(x.stored, rd.states[x.Place].committed) < x.log.Start
 	switch {
 	case x.stored < 0 && commitIsLost:
 		return skipsAsNewGroup
 	case x.stored < 0:
 		return skipsWithoutOffset
-	case x.stored < x.log.Start && rd.isOvertaken(x, now):
+	case isOvertaken && !offset.mustFollowStart():
 		return skipsAfterRemoval
 	case rd.MeetsLosses && (commitIsLost || recordIsLost):
 		return skipsAfterLoss
 	}
 	return nil
-}
-
-// isOvertaken reports whether the start of the log may have passed the offset while it was the group's latest one, or
-// through retention. It is false if a copy combines an old offset with a deletion of records that were processed.
-func (rd *Reader) isOvertaken(x *Resumption, now time.Time) bool {
-	if rd.states[x.Place].committed < x.log.Start {
-		return true
-	}
-	return slices.ContainsFunc(x.Place.Topic.Records, func(r *Record) bool {
-		removed := r.Place == x.Place && r.Offset >= x.stored && r.Offset < x.log.Start
-		unread := r.State() == FateCommitted && !rd.processed[r]
-		return removed && (unread || r.mayHaveExpired(now))
-	})
 }
 
 // Process handles up to count records of the backlog, and returns the offset to commit.

@@ -55,6 +55,33 @@ var readerJudgements = []judgement{
 		a, b := j.stored(nil), j.stored(nil)
 		return j.resumes(rd, 0, b), j.resumes(rd, 1, a, j.stored(nil))
 	}},
+	{"retention that passes a restored offset", RuleResume, "skips", func(j *judgedLedger) (error, error) {
+		active, idle := NewReader("active"), NewReader("idle")
+		j.commits(active, 0, 0)
+		j.commits(idle, 0, 0)
+		j.FollowLogStarts(nil)
+		j.commits(active, 0, 0)
+		_, b := j.stored(nil), j.stored(nil)
+		return j.resumes(active, 0, b), j.resumes(idle, 0, b)
+	}},
+	{"ordinary offset that follows the log's start", RuleVanishes, `is "5"`, func(j *judgedLedger) (error, error) {
+		v := j.committedBefore("g", time.Hour)
+		v.atStart["5"] = true
+		j.FollowLogStarts(nil)
+		idle := v.Judge("5", j.Now())
+		j.SetKnown(v, "2")
+		return idle, v.Judge("5", j.Now())
+	}},
+	{"restored offset after the log's start", RuleVanishes, `is "6"`, func(j *judgedLedger) (error, error) {
+		v := j.committedBefore("g", time.Hour)
+		v.atStart["5"] = true
+		j.FollowLogStarts(nil)
+		return v.Judge("5", j.Now()), v.Judge("6", j.Now())
+	}},
+	{"copy without a group's offset", RuleResume, "the offset -1", func(j *judgedLedger) (error, error) {
+		log := j.reads(j.stored(nil))
+		return newResumption(j.p, 1, log).judgeCopyOf("g", 1), newResumption(j.p, -1, log).judgeCopyOf("g", 1)
+	}},
 	{"offset that expires early", RuleVanishes, `is ""`, func(j *judgedLedger) (error, error) {
 		idle := j.committedBefore("idle", 8*world.Day)
 		active := j.committedBefore("active", 6*world.Day)

@@ -27,6 +27,8 @@ type Value struct {
 
 	Writes []Write // in the order of sending; guarded by Ledger.Mu
 	expiry offsetExpiry
+	// atStart has the offsets that the start of the log had reached when they were read. Guarded by Ledger.Mu.
+	atStart map[string]bool
 }
 
 // Write is a request to change a value.
@@ -38,6 +40,8 @@ type Write struct {
 	metadata  string  // of an offset; see Annotate
 	observed  bool    // an audit has found the value, and no client has sent this write
 	allowedBy *Excuse // set if the write stands for the loss of another
+
+	followsStart bool // see FollowLogStarts
 }
 
 // Value returns the ledger's value with the name of v, and adds v if there is none.
@@ -62,6 +66,14 @@ func (l *Ledger) Set(v *Value, value string, change *Change) {
 
 // possible returns what the value can be in a cluster that has all changes that were acknowledged by the given time.
 func (v *Value) possible(asOf time.Time) (all []string) {
+	for _, w := range v.possibleWrites(asOf) {
+		all = append(all, w.Value)
+	}
+	return all
+}
+
+// possibleWrites returns the writes of those values. The zero Write stands for the initial absence.
+func (v *Value) possibleWrites(asOf time.Time) (all []Write) {
 	var held *Change // the latest write that is binding at that time
 	for _, w := range slices.Backward(v.Writes) {
 		if !w.MayTakeEffect() {
@@ -69,16 +81,16 @@ func (v *Value) possible(asOf time.Time) (all []string) {
 		}
 		switch {
 		case held == nil:
-			all = append(all, w.Value)
+			all = append(all, w)
 			if w.heldAt(asOf) {
 				held = w.Change
 			}
 		case w.ended.IsZero() || w.ended.After(held.Sent): // It may have overtaken the later request.
-			all = append(all, w.Value)
+			all = append(all, w)
 		}
 	}
 	if held == nil {
-		all = append(all, "")
+		all = append(all, Write{})
 	}
 	return all
 }
@@ -100,6 +112,9 @@ func (v *Value) Judge(got string, asOf time.Time) error {
 	possible := v.possible(asOf)
 	if slices.Contains(possible, got) {
 		v.excuseFor(got).Use()
+		return nil
+	}
+	if v.atStart[got] && v.mayFollowTo(got, asOf) {
 		return nil
 	}
 	if v.expiryExplains(got, asOf) {
@@ -203,6 +218,7 @@ func (v *Value) observe(got string, now time.Time) {
 	}
 	observed := Write{Value: got, Change: &Change{To: v.Home, Fate: FateCommitted, Sent: now, ended: now}}
 	observed.observed = true
+	observed.followsStart = v.mayFollowTo(got, now)
 	v.Writes = slices.Concat(ended, []Write{observed}, open)
 }
 
@@ -272,13 +288,14 @@ func (k *Client) PartitionsOf(t *Topic) (count int32, err error) {
 func (l *Ledger) OffsetOf(group string, p Place) *Value {
 	name := offsetName(group, p)
 	return l.Value(Value{
-		Name:   name,
-		Kind:   "offset",
-		Topic:  p.Topic,
-		Home:   world.ToGroup(group),
-		Group:  group,
-		Place:  p,
-		expiry: offsetExpiry{retention: l.OffsetRetention},
+		Name:    name,
+		Kind:    "offset",
+		Topic:   p.Topic,
+		Home:    world.ToGroup(group),
+		Group:   group,
+		Place:   p,
+		expiry:  offsetExpiry{retention: l.OffsetRetention},
+		atStart: map[string]bool{},
 		Read: func(k *Client) (string, error) {
 			// The producer of an open transaction has completed the one before it.
 			v := l.Value(Value{Name: name})
@@ -289,7 +306,7 @@ func (l *Ledger) OffsetOf(group string, p Place) *Value {
 			if err := k.checkMetadata(v, offset, metadata); err != nil {
 				return "", err
 			}
-			return fmt.Sprint(offset), nil
+			return fmt.Sprint(offset), k.noteLogStart(v, offset)
 		},
 	})
 }
