@@ -147,6 +147,8 @@ type Coordinator struct {
 	cancel   context.CancelFunc
 	stopOnce sync.Once
 	running  sync.WaitGroup // but the queue, which ends last
+
+	startWaits startWaits
 }
 
 // New returns a coordinator that answers nothing but COORDINATOR_NOT_AVAILABLE until Start.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -29,6 +30,50 @@ type PartitionID struct {
 
 // LogStarts returns the start offsets of distinct partitions in any volume. It omits those that are unavailable.
 type LogStarts func(ctx context.Context, partitions []PartitionID) map[PartitionID]int64
+
+const (
+	// startWaitMax is how long OffsetFetch fails for an unknown start. It outlasts a takeover, and is shorter than the
+	// minute after which a Java client gives up.
+	startWaitMax = 30 * time.Second
+	// startWaitRetention is how long a wait is remembered after its last request. Its topic may have been deleted.
+	startWaitRetention = time.Hour
+)
+
+// startWait has the times of the first and the last request that found a partition unavailable.
+type startWait struct{ first, last time.Time }
+
+// startWaits limits the waits for unavailable partitions. All groups share the wait for a partition.
+type startWaits struct {
+	mu    sync.Mutex
+	waits map[PartitionID]startWait
+}
+
+// isOver begins or continues the wait for a partition, and reports whether it has lasted startWaitMax.
+func (s *startWaits) isOver(id PartitionID, now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.waits == nil {
+		s.waits = map[PartitionID]startWait{}
+	}
+	w, found := s.waits[id]
+	if !found {
+		w.first = now
+	}
+	w.last = now
+	s.waits[id] = w
+	return now.Sub(w.first) >= startWaitMax
+}
+
+// end forgets the waits for the given starts, and those that are past their retention.
+func (s *startWaits) end(starts map[PartitionID]int64) {
+	now := time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.waits, func(id PartitionID, w startWait) bool {
+		_, isKnown := starts[id]
+		return isKnown || now.Sub(w.last) > startWaitRetention
+	})
+}
 
 // inheritance applies the rule during one request or scan. It looks up each topic and each start only once.
 type inheritance struct {
@@ -82,7 +127,9 @@ func (h *inheritance) want(topics group.Topics, at topicPartition, v *offsetValu
 // readStarts may call other brokers, so the caller must hold no lock.
 func (h *inheritance) readStarts(ctx context.Context) {
 	if len(h.wanted) > 0 {
-		maps.Copy(h.starts, h.logStarts(ctx, h.wanted))
+		starts := h.logStarts(ctx, h.wanted)
+		h.coordinator.startWaits.end(starts)
+		maps.Copy(h.starts, starts)
 		h.wanted = nil
 	}
 }
@@ -126,17 +173,23 @@ func (f *offsetFetch) add(t *kmsg.OffsetFetchResponseGroupTopic, index int32, v 
 const inheritedEntryBytes = 384
 
 // raiseInherited applies the rule to a complete response. It fails if a start is unknown, so that the client retries.
-func (f *offsetFetch) raiseInherited() error {
+// That also stalls the consumer's healthy partitions, so after startWaitMax the response keeps the stored offset.
+func (f *offsetFetch) raiseInherited() (err error) {
 	f.rule.readStarts(f.ctx)
 	for _, e := range f.inherited {
 		t := &f.out.Topics[e.topic]
 		start := f.rule.starts[e.id]
-		if start < 0 {
-			return fmt.Errorf("%s-%d: %w", t.Topic, e.id.Index, errStartUnknown)
+		switch {
+		case start >= 0:
+			t.Partitions[e.partition] = fetched(e.id.Index, e.value.raisedTo(start), false)
+		case f.c.startWaits.isOver(e.id, time.Now()):
+			f.c.warn("returning a committed offset that may be below the start of its unavailable partition",
+				"group", f.out.Group, "topic", t.Topic, "partition", e.id.Index)
+		default: // The loop continues, so that all waits begin together.
+			err = fmt.Errorf("%s-%d: %w", t.Topic, e.id.Index, errStartUnknown)
 		}
-		t.Partitions[e.partition] = fetched(e.id.Index, e.value.raisedTo(start), false)
 	}
-	return nil
+	return err
 }
 
 // removeRestoredMembersLocked removes the members of a loaded group if they were assigned their partitions before the

@@ -7,7 +7,8 @@ import (
 	"ottla/internal/coordination/group"
 )
 
-// This file stores the offsets that the rule of inherited.go raises. OffsetFetch does not depend on it.
+// This file stores the offsets that the rule of inherited.go raises. OffsetFetch needs them only for a partition that
+// remains unavailable.
 
 const (
 	// raisePauseMin is the shortest time between two sweeps.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/coordination/group"
 )
 
 // newLogStarts implements Options.NewLogStarts. A negative start makes all partitions unavailable.
@@ -85,6 +86,28 @@ func TestRestoredOffsetFollowsStartOfLog(t *testing.T) {
 	})
 }
 
+func TestWaitForUnavailablePartitionsEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var start atomic.Int64
+		w := mustOpen(t, disk.NewMem(), worldOptions{logStart: &start})
+		defer func() { _ = w.close() }()
+		mustCommit(t, w, simple("g", "t0", 0, 10))
+		w = w.restoredAfter(t, time.Minute)
+		for outage := range 2 {
+			start.Store(15)
+			wantStored(t, w, "g: 0=15")
+			start.Store(-1)
+			for range 2 {
+				if got, code := w.fetch("g", "t0", 0); code != codeLoading {
+					t.Fatalf("early in outage %d, got offset %d and code %d", outage, got, code)
+				}
+				<-time.After(startWaitMax / 2)
+			}
+			wantOffset(t, w, "g", "t0", 0, 15)
+		}
+	})
+}
+
 func TestCopiedOffsetFollowsStartOfLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var start atomic.Int64
@@ -155,5 +178,24 @@ func TestRaisingDoesNotUndoTransactionalCommit(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantStored(t, w, "g: 0=30")
+	})
+}
+
+func TestRestoreRemovesStreamsMembersOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := worldOptions{streams: enabledStreams{}, config: groupConfig()}
+		o.config.Streams = group.StreamsConfig{SessionTimeout: 45 * time.Second, HeartbeatInterval: time.Second}
+		w := mustOpen(t, disk.NewMem(), o)
+		defer func() { _ = w.close() }()
+		// Only a group without members accepts a commit from outside.
+		outside := simple("g", "t0", 0, 10)
+		streamsHeartbeat(t, w, 0, "t0")
+		w = w.restoredAfter(t, time.Second)
+		mustCommit(t, w, outside)
+		streamsHeartbeat(t, w, 0, "t0")
+		w = w.reopened(t)
+		if code := w.commit(outside); code != kerr.UnknownMemberID.Code {
+			t.Errorf("a restart has removed a member that joined after the restore: code %d", code)
+		}
 	})
 }
