@@ -23,6 +23,11 @@ func (h *simHistory) cureStandby() {
 	if h.resumeAfterRestore(p) {
 		return
 	}
+	if slices.ContainsFunc(p.Omissions, isWithheld) { // Only the JSON separates the names.
+		if status, ok := h.standbyStatus(); ok {
+			h.repeatRemovals(status.Standbys[0].Omissions)
+		}
+	}
 	says := func(name string, cures ...string) bool {
 		return slices.ContainsFunc(p.Omissions, func(d migrate.Difference) bool {
 			hasCure := slices.ContainsFunc(cures, func(cure string) bool { return strings.Contains(d.Reason, cure) })
@@ -183,3 +188,28 @@ func deleteAsTold(ottla func(...string) commandResult, name string) error {
 	}
 	return nil
 }
+
+// repeatRemovals removes what the standby has kept although the primary lacks it.
+func (h *simHistory) repeatRemovals(omissions []migrate.Difference) {
+	for _, d := range omissions {
+		if !isWithheld(d) {
+			continue
+		}
+		has := func(word string) bool { return strings.Contains(strings.ToLower(d.Name), strings.ToLower(word)) }
+		switch d.Kind {
+		case migrate.OfAccess:
+			for _, p := range permissions {
+				if has(p.user) && has(p.operation.String()) && has(p.topic) {
+					h.onStandby(p.command("remove", "--execute")...)
+				}
+			}
+		case migrate.OfQuotas:
+			user, _, _ := strings.Cut(strings.TrimPrefix(d.Name, "user "), ":")
+			h.onStandby("quota", "delete", "--user", user)
+		case migrate.OfSettings:
+			h.onStandby("group", "alter", d.Name, "--unset", strings.Fields(d.Reason)[0])
+		}
+	}
+}
+
+func isWithheld(d migrate.Difference) bool { return strings.Contains(d.Reason, "repeat it here") }
