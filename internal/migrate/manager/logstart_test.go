@@ -88,3 +88,27 @@ func TestHeldGroupFollowsReset(t *testing.T) {
 		})
 	}
 }
+
+func TestEmptiedSourceLowersNoHeldOffset(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.commit("g", "mail", 8)
+		f.startStandby("mail.*")
+		f.complete()
+		f.must(f.source.DeleteTopic("mail"))
+		f.must(f.source.DeleteTopic("mail2"))
+		f.pass(time.Minute)
+		f.must(f.source.CreateTopic("mail3", 1, nil))
+		f.output("mail3")
+		f.commit("g", "mail3", 1)
+		f.pass(time.Minute)
+		f.equal("map[g mail:8 g mail3:1]", f.committed())
+
+		f.must(f.source.CreateTopic("mail4", 1, nil))
+		f.with(func() { f.onReport = func(_ string, p *migrate.Progress) { p.Stable = 0 } })
+		f.output("mail4")
+		f.commit("g", "mail3", 0)
+		f.pass(time.Minute)
+		f.equal("map[g mail:8 g mail3:1]", f.committed())
+		f.incomplete("lacks records")
+	})
+}
