@@ -3,7 +3,6 @@ package history
 import (
 	"maps"
 	"math/rand/v2"
-	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/base/disk"
 	"ottla/internal/sim/ledger"
 	"ottla/internal/sim/world"
 )
@@ -146,12 +144,13 @@ func (h *simHistory) restoreBackup(rng *rand.Rand, b *historyBackup) {
 	}
 	setStaticRetention(c, b.retention)
 	first := c.IDs()[0]
-	h.unpack(b, c, first)
 	if c.O.Single {
-		h.Report("mark the restore",
-			disk.WriteFileAtomic(c.DiskOf(first), path.Join(world.DataDir, ".ottla-restored"), nil))
-	} else if r := h.ottla("cluster", "check"); r.code != 0 {
-		h.Report("check the restored store", ledger.RuleClaim.Broken("the store has problems: %s", r.output()))
+		h.restoreDirectory(b, first)
+	} else {
+		h.unpack(b, c, first)
+		if r := h.ottla("cluster", "check"); r.code != 0 {
+			h.Report("check the restored store", ledger.RuleClaim.Broken("the store has problems: %s", r.output()))
+		}
 	}
 	h.AbortOpenTransactions()
 	h.FollowLogStarts(nil)
@@ -167,6 +166,16 @@ func (h *simHistory) restoreBackup(rng *rand.Rand, b *historyBackup) {
 		world.Elapse(restoreTime)
 	}
 	h.rest()
+}
+
+// restoreDirectory runs `ottla restore`, and moves the result to the disk of the primary's only broker.
+func (h *simHistory) restoreDirectory(b *historyBackup, id int32) {
+	restored := &historyBackup{dir: "/restored"}
+	if r := h.ottla("restore", b.dir, "--data", restored.dir); r.code != 0 {
+		h.Report("restore "+b.String(), ledger.RuleWayOut.Broken("the command fails without a fault: %s", r.output()))
+	}
+	h.unpack(restored, h.C, id)
+	h.Report("delete the copy", h.laptop.RemoveAll(restored.dir))
 }
 
 // auditBackup checks that the primary has the given topics and their offsets as they were in the backup.
