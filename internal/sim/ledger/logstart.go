@@ -43,7 +43,7 @@ func (v *Value) mayFollowTo(offset string, asOf time.Time) bool {
 }
 
 // noteLogStart records if an offset that was just read is at most the start of its log. Only then can it have followed.
-func (k *Client) noteLogStart(v *Value, offset int64) error {
+func (k *Client) noteLogStart(v *Value, offset int64, metadata string) error {
 	l := k.L
 	got := strconv.FormatInt(offset, 10)
 	l.Mu.Lock()
@@ -61,11 +61,9 @@ func (k *Client) noteLogStart(v *Value, offset int64) error {
 	switch {
 	case offset <= start:
 		v.atStart[got] = true
-	case k.C != l.C && !slices.ContainsFunc(v.Writes, func(w Write) bool { return w.Value == got }):
-		if v.Place.mayStartAt(offset, l.Now()) {
-			excuseEarlyRaise.Use()
-			v.atStart[got] = true
-		}
+	case k.C != l.C && metadata == "" && v.Place.mayStartAt(offset, l.Now()): // A raised offset has no metadata.
+		excuseEarlyRaise.Use()
+		v.atStart[got] = true
 	}
 	return nil
 }

@@ -57,7 +57,8 @@ func (k *Client) checkMetadata(v *Value, offset int64, got string) error {
 	l := k.L
 	l.Mu.Lock()
 	wrong := v.judgeMetadata(offset, got)
-	mayBeCopy := k.C != l.C || !l.Disrupted.IsZero()
+	raised := got == "" && v.atStart[strconv.FormatInt(offset, 10)]
+	mayBeCopy := k.C != l.C || !l.Disrupted.IsZero() || raised
 	lowered := !l.Disrupted.IsZero() && slices.ContainsFunc(v.Writes, func(w Write) bool {
 		committed, _ := strconv.ParseInt(w.Value, 10, 64) // It is 0 for a deletion.
 		return w.metadata == got && committed > offset
@@ -66,7 +67,7 @@ func (k *Client) checkMetadata(v *Value, offset int64, got string) error {
 	if wrong == nil || !mayBeCopy {
 		return wrong
 	}
-	if !lowered {
+	if !lowered && !raised {
 		start, err := k.logStart(v.Place)
 		if err != nil {
 			return err

@@ -303,10 +303,13 @@ func (l *Ledger) OffsetOf(group string, p Place) *Value {
 			if offset < 0 {
 				return "", err
 			}
+			if err := k.noteLogStart(v, offset, metadata); err != nil {
+				return "", err
+			}
 			if err := k.checkMetadata(v, offset, metadata); err != nil {
 				return "", err
 			}
-			return fmt.Sprint(offset), k.noteLogStart(v, offset)
+			return fmt.Sprint(offset), nil
 		},
 	})
 }
