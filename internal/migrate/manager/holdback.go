@@ -408,6 +408,9 @@ func (plan offsetsPlan) addHeld(c topicCopy, t topicOffsets, why obstacle) {
 			g.changes = append(g.changes, migrate.Offset{Topic: c.Name, Partition: int32(key.index), Offset: start})
 		case isLower && t.latest.continuous: // After a restart, followResetsLocked has no released offset to lower.
 			lower := migrate.Offset{Topic: c.Name, Partition: int32(key.index), Offset: max(s.offset, start)}
+			if lower.Offset == s.offset {
+				lower.Metadata = s.metadata
+			}
 			g.changes = append(g.changes, lower)
 		case isStored && here.Copied && here.Offset > start:
 			asOf = time.Time{} // It keeps an offset that neither read has.

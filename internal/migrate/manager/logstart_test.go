@@ -79,6 +79,13 @@ func TestHeldGroupFollowsReset(t *testing.T) {
 			f.must(err)
 			f.pass(twoRounds)
 			f.equal("map[below mail:2 deleted mail:8 g mail:3]", f.committed())
+			var kept, raised []byte
+			f.with(func() {
+				kept = f.offsets[[2]string{"g", "mail"}].Metadata
+				raised = f.offsets[[2]string{"below", "mail"}].Metadata
+			})
+			f.equal("m", string(kept))
+			f.equal("", string(raised))
 			f.commit("g", "mail", 9) // Its output for the repeated input waits too.
 			f.pass(twoRounds)
 			f.equal("3", f.committed()["g mail"])
