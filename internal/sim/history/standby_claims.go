@@ -276,8 +276,11 @@ func (h *simHistory) auditOffsetOfCopy(k *ledger.Client, v *ledger.Value, asOf t
 	}
 	err = v.Judge(got, asOf)
 	var outputs [][]*ledger.Record // for each commit that can have stored the offset
-	for _, w := range v.Writes {
+	for i, w := range v.Writes {
 		if w.Value == got && w.MayTakeEffect() {
+			for _, higher := range loweredBy(w, v.Writes[:i]) {
+				outputs = append(outputs, h.outputBeforeLocked(higher, claims))
+			}
 			outputs = append(outputs, h.outputBeforeLocked(w.Change, claims))
 		}
 	}
@@ -294,6 +297,22 @@ func (h *simHistory) auditOffsetOfCopy(k *ledger.Client, v *ledger.Value, asOf t
 		err = fmt.Errorf("%s is %s, which is ahead of the output: %w", v.Name, got, err)
 	}
 	return err
+}
+
+// loweredBy returns the earlier commits of higher offsets, back to the last deletion. A lower offset does not wait, so
+// a standby that has stored one of them needs no further output.
+func loweredBy(commit ledger.Write, earlier []ledger.Write) (higher []*ledger.Change) {
+	lower, _ := strconv.ParseInt(commit.Value, 10, 64) // It is 0 for a deletion.
+	for _, w := range slices.Backward(earlier) {
+		if w.Value == "" && w.Fate == ledger.FateCommitted {
+			break
+		}
+		offset, err := strconv.ParseInt(w.Value, 10, 64)
+		if err == nil && offset > lower && w.MayTakeEffect() {
+			higher = append(higher, w.Change)
+		}
+	}
+	return higher
 }
 
 // outputBeforeLocked returns the records that the standby must have before it stores the offset of a commit.
