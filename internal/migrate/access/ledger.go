@@ -8,6 +8,7 @@ import (
 
 	"ottla/internal/security/acl"
 	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
 
 // Ledger is the stored ledger of one source.
@@ -18,6 +19,7 @@ type Ledger struct {
 	Settings map[string]map[string]string
 
 	prefix string
+	marks  map[string]bool // by the key of the marked entry, whether that exists; see spared.go
 }
 
 // ReadLedger decodes the entries of a source from the table of all ledgers. It ignores kinds that it does not know.
@@ -27,6 +29,7 @@ func ReadLedger(clusterID string, table map[string]string) (Ledger, error) {
 		Quotas:   map[Quota]Origin{},
 		Settings: map[string]map[string]string{},
 		prefix:   prefixOf(clusterID),
+		marks:    map[string]bool{},
 	}
 	for key, origin := range table {
 		rest, own := strings.CutPrefix(key, l.prefix)
@@ -45,6 +48,8 @@ func ReadLedger(clusterID string, table map[string]string) (Ledger, error) {
 			q.Key, rest, _ = strings.Cut(rest, " ")
 			q.Entity, err = quota.ParseKey(rest)
 			l.Quotas[q] = Origin(origin)
+		case kindSpared:
+			l.marks[l.prefix+rest] = table[l.prefix+rest] != ""
 		case kindSetting:
 			name, quoted, _ := strings.Cut(rest, " ")
 			var group string
@@ -87,7 +92,12 @@ func Agreed(clusterID string, table map[string]string) (time.Time, bool) {
 	return at, found
 }
 
-// AgreedEntry returns the entry that Agreed reads.
-func AgreedEntry(clusterID string, at time.Time) (key, value string) {
-	return prefixOf(clusterID) + kindAgreed, at.UTC().Format(time.RFC3339Nano)
+// SetAgreed returns the edit that sets the time of Agreed.
+func SetAgreed(clusterID string, at time.Time) catalog.Entry {
+	return catalog.Entry{Key: prefixOf(clusterID) + kindAgreed, Value: at.UTC().Format(time.RFC3339Nano)}
+}
+
+// RemoveAgreed returns the edit that removes the time of Agreed.
+func RemoveAgreed(clusterID string) catalog.Entry {
+	return catalog.Entry{Key: prefixOf(clusterID) + kindAgreed, Removed: true}
 }

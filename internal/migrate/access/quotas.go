@@ -51,18 +51,26 @@ type QuotaChange struct {
 type QuotaPlan struct {
 	Report
 	Changes []QuotaChange
+
+	spared []Quota // kept because of Doubt
 }
 
-// Plan decides which quotas to set and to remove.
-func (in Quotas) Plan() (p QuotaPlan) {
+// sourceValues returns the quotas of the source, and lists in r those that this cluster rejects.
+func (in Quotas) sourceValues(r *Report) map[Quota]float64 {
 	source := map[Quota]float64{}
 	for _, e := range in.Source {
 		if entity, reason := in.Check(&e); reason != "" {
-			p.lack(kindQuota, describe(e.Entity, e.Ops[0].Key, e.Ops[0].Value), reason)
+			r.lack(kindQuota, describe(e.Entity, e.Ops[0].Key, e.Ops[0].Value), reason)
 		} else {
 			source[Quota{entity, e.Ops[0].Key}] = e.Ops[0].Value
 		}
 	}
+	return source
+}
+
+// Plan decides which quotas to set and to remove.
+func (in Quotas) Plan() (p QuotaPlan) {
+	source := in.sourceValues(&p.Report)
 	all := maps.Clone(source)
 	for q := range in.Ledger {
 		all[q] = source[q]
@@ -89,6 +97,7 @@ func (in Quotas) plan(p *QuotaPlan, q Quota, there float64) {
 		}
 	case untouched && !in.Moved && there == 0 && in.Doubt != "":
 		p.Spared = true
+		p.spared = append(p.spared, q)
 		p.differ(kindQuota, migrate.Blocking, name, in.Doubt)
 	case untouched && !in.Moved && there == 0:
 		p.Changes = append(p.Changes, QuotaChange{Quota: q, Set: true})

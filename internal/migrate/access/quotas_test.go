@@ -2,6 +2,7 @@ package access
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
@@ -52,6 +53,41 @@ func TestPlanQuotas(t *testing.T) {
 		}
 		if got != c.change || (len(p.Differences) == 0) != (c.reason == "") || !strings.Contains(fmt.Sprint(p.Differences), c.reason) {
 			t.Errorf("%s: the change is %q, with the differences %v", name, got, p.Differences)
+		}
+	}
+}
+
+// A quota that was removed here follows the source again only if that has repeated a withheld removal.
+func TestRepeatedRemoval(t *testing.T) {
+	q := Quota{quota.Entity{User: quota.Name{Text: "a"}}, quota.ProducerBytes}
+	for sides, returns := range map[string]bool{ // The sides that have the quota in each round.
+		"here none there":  true,
+		"here there":       true,
+		"there none there": false,
+		"here both there":  false,
+	} {
+		table := map[string]string{`"id" quota producer_byte_rate {"user":"a"}`: "1"}
+		var p QuotaPlan
+		for side := range strings.FieldsSeq(sides) {
+			in := Quotas{Doubt: "lost"}
+			in.Check = func(*kmsg.AlterClientQuotasRequestEntry) (quota.Entity, string) { return q.Entity, "" }
+			if side == "here" || side == "both" {
+				in.Here = map[quota.Entity]quota.Limits{q.Entity: {q.Key: 1}}
+			}
+			if side == "there" || side == "both" {
+				in.Source = []kmsg.AlterClientQuotasRequestEntry{{Ops: []kmsg.AlterClientQuotasRequestEntryOp{{Key: q.Key, Value: 1}}}}
+			}
+			l, err := ReadLedger("id", table)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var edits Edits
+			p, edits = l.PlanQuotas(in)
+			maps.Copy(table, edits)
+			maps.DeleteFunc(table, func(_, value string) bool { return value == "" })
+		}
+		if (len(p.Changes) == 1) != returns || strings.Contains(fmt.Sprint(table), kindSpared) {
+			t.Errorf("%s: the changes are %v, and the ledger is %v", sides, p.Changes, table)
 		}
 	}
 }

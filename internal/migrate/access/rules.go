@@ -48,6 +48,8 @@ type RulePlan struct {
 	// Changes never give more access than the source does. Widening may, so it needs the user's consent, and follows
 	// Changes. If only a prefix of either is applied, the next plan has the rest.
 	Changes, Widening []RuleChange
+
+	spared map[acl.Rule]bool // kept because of Doubt
 }
 
 // planner is the state of one call of Plan.
@@ -56,7 +58,6 @@ type planner struct {
 	RulePlan
 	source, here ruleSet
 	withheld     []withheldRule
-	spared       map[acl.Rule]bool // kept because of Doubt
 }
 
 // Plan decides which rules to add and to remove.
@@ -66,10 +67,10 @@ func (in Rules) Plan() RulePlan {
 	}
 	selected := in.selected()
 	p := &planner{
-		Rules:  in,
-		source: newRuleSet(slices.DeleteFunc(slices.Clone(in.Source), survey.Closes)),
-		here:   newRuleSet(in.Here),
-		spared: map[acl.Rule]bool{},
+		Rules:    in,
+		source:   newRuleSet(slices.DeleteFunc(slices.Clone(in.Source), survey.Closes)),
+		here:     newRuleSet(in.Here),
+		RulePlan: RulePlan{spared: map[acl.Rule]bool{}},
 	}
 	if in.Authorizer == nil {
 		severity := migrate.Warning

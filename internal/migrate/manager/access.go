@@ -182,9 +182,8 @@ func (m *Manager) followRules(
 	}
 	in.Here = to.ACLs.Find(&acl.Filter{})
 	in.Authorizer = new(to.ACLs.Options())
-	in.Ledger = ledger.Rules
 	in.Doubt = state.doubt()
-	plan := in.Plan()
+	plan, edits := ledger.PlanRules(in)
 	if err := state.permit(plan.Spared); err != nil {
 		return err
 	}
@@ -201,7 +200,19 @@ func (m *Manager) followRules(
 	if len(plan.Changes) > 0 && s.postpone != nil && s.postpone() {
 		return nil
 	}
+	if err := m.storeLedger(edits.Entries()...); err != nil {
+		return err
+	}
 	return m.storeRules(ledger, plan.Changes)
+}
+
+func (m *copyState) storeLedger(entries ...catalog.Entry) error {
+	for step := range slices.Chunk(entries, accessChangesMax) {
+		if err := m.opts.Catalog.SetEntries(catalog.TableCopiedAccess, step); err != nil {
+			return fmt.Errorf("failed to store the list of copied ACLs, quotas and settings of groups: %w", err)
+		}
+	}
+	return nil
 }
 
 func (m *Manager) storeRules(ledger access.Ledger, changes []access.RuleChange) error {
@@ -262,16 +273,15 @@ func (m *Manager) followQuotas(
 	if err != nil {
 		return err
 	}
-	plan := access.Quotas{
+	plan, edits := ledger.PlanQuotas(access.Quotas{
 		Source:    source,
 		Check:     to.CheckQuota,
 		Here:      to.Quotas(),
-		Ledger:    ledger.Quotas,
 		Doubt:     state.doubt(),
 		InUse:     len(topics.others) > 0,
 		Moved:     topics.moved,
 		Untracked: len(topics.untracked) > 0,
-	}.Plan()
+	})
 	if err := state.permit(plan.Spared); err != nil {
 		return err
 	}
@@ -281,6 +291,9 @@ func (m *Manager) followQuotas(
 	}
 	if !s.applies() {
 		return nil
+	}
+	if err := m.storeLedger(edits.Entries()...); err != nil {
+		return err
 	}
 	for step := range slices.Chunk(plan.Changes, accessChangesMax) {
 		limits := map[quota.Entity]quota.Limits{}

@@ -53,6 +53,11 @@ func (m *Manager) finish(ctx context.Context, j *job) error {
 		return err
 	}
 	m.standbys.reportEnded(j, standbys, m.reread(ending), o.last)
+	for key := range standbys {
+		if err := m.standbys.endAgreed(o.links[key]); err != nil {
+			j.warnf("a later copy from this source may withhold removals: %v", err)
+		}
+	}
 	if aborted := cs.in(migrate.Aborted); len(aborted) > 0 {
 		return fmt.Errorf("the copy of %s was aborted; the topics accept writes, but may lack records of the source", some(aborted.names()))
 	}

@@ -100,10 +100,8 @@ func (m *Manager) settleGroupSettings(
 			return fmt.Errorf("failed to copy the settings of groups: %w", err)
 		}
 	}
-	for step := range slices.Chunk(p.entries, accessChangesMax) {
-		if err := m.opts.Catalog.SetEntries(catalog.TableCopiedAccess, step); err != nil {
-			return fmt.Errorf("failed to store the list of copied settings of groups: %w", err)
-		}
+	if err := m.storeLedger(p.entries...); err != nil {
+		return err
 	}
 	p.differences = filter(p.differences, func(d migrate.Difference) bool { return d.Severity != migrate.Pending })
 	return nil

@@ -161,8 +161,31 @@ func (m *standbyManager) noteAgreed(r *round, running copies) error {
 	} else if !isDue || len(r.with(migrate.Blocking)) > 0 {
 		return nil
 	}
-	key, value := access.AgreedEntry(id, at)
-	return m.opts.Catalog.SetEntries(catalog.TableCopiedAccess, []catalog.Entry{{Key: key, Value: value}})
+	m.write.Lock()
+	defer m.write.Unlock()
+	if !m.hasStandby(id) { // A finish has overtaken the round.
+		return nil
+	}
+	return m.storeLedger(access.SetAgreed(id, at))
+}
+
+// endAgreed removes that time if a finish has ended the last standby of a source whose removals it could follow.
+func (m *standbyManager) endAgreed(l *link) error {
+	m.write.Lock()
+	defer m.write.Unlock()
+	if l == nil || l.state.doubt() != "" || m.hasStandby(l.source.ClusterID) {
+		return nil
+	}
+	return m.storeLedger(access.RemoveAgreed(l.source.ClusterID))
+}
+
+func (m *standbyManager) hasStandby(clusterID string) bool {
+	for key, s := range m.sources() {
+		if s.ClusterID == clusterID && len(m.scopesOf(key, m.copies().bySource()[key])) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // isKept reports whether t is the topic that c has copied. Without topic ids, only a running copy vouches for that.

@@ -94,10 +94,45 @@ func TestDeletingTheCopiesRemovesNoAccess(t *testing.T) {
 				cure(s)
 				f.pass(time.Minute)
 				f.complete()
-				f.equal("true", s.here.Has(later))
+				f.with(func() { s.there = []acl.Rule{rule, later} }) // After either cure, it is followed again.
+				f.pass(twoRounds)
+				f.equal("true true", s.here.Has(rule), s.here.Has(later))
 				f.with(func() { s.there = nil })
 				f.pass(twoRounds)
 				f.equal("false false", s.here.Has(rule), s.here.Has(later))
+			})
+		})
+	}
+}
+
+// Only the finish of a whole standby with a continuous source lets a later move follow removals.
+func TestMoveAfterAStandby(t *testing.T) {
+	rule := onMail("billing", kmsg.ACLPermissionTypeAllow)
+	for name, c := range map[string]struct {
+		end    func(*fixture)
+		isKept bool
+	}{
+		"finished": {func(f *fixture) { f.succeed(f.force("mail"), time.Minute) }, false},
+		"aborted":  {func(f *fixture) { f.do(migrate.Abort, "mail") }, true},
+		"emptied": {func(f *fixture) {
+			f.must(f.source.DeleteTopic("mail"))
+			f.succeed(f.force("mail"), time.Minute)
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				s := secure(f, rule)
+				f.startStandby("mail")
+				f.complete()
+				c.end(f)
+				f.do(migrate.Forget, "mail")
+				f.must(f.catalog.DeleteTopic("mail"))
+				f.pass(time.Minute)
+				f.do(migrate.Start, "mail2")
+				f.equal("true", s.here.Has(rule))
+				f.with(func() { s.there = nil })
+				f.succeed(f.force("mail2"), time.Minute)
+				f.equal(fmt.Sprint(c.isKept), s.here.Has(rule))
 			})
 		})
 	}
