@@ -105,7 +105,7 @@ var excuseOwnACLs = ledger.NewExcuse("a standby keeps the ACLs of an ended copy"
 	"Once the primary has deleted the original, it is the standby's own topic: docs/reference/migration.md#acls-settings-of-groups-and-schemas-on-a-standby.")
 
 var excuseKeptQuota = ledger.NewExcuse("a standby keeps a deleted quota once a copy was finished",
-	"Its status must list that under only_here: docs/reference/migration.md#acls-and-quotas.")
+	"Its status must list that under only_here, or as an omission once the primary has set it again: docs/reference/migration.md#acls-and-quotas.")
 
 var excuseKeptTopic = ledger.NewExcuse("a standby keeps a topic that the primary has deleted",
 	"The topic is back after a switch, and the command must list it: docs/operate/standby.md.")
@@ -156,14 +156,32 @@ func (c standbyClaims) ownsTopicOf(v *ledger.Value) bool {
 // keepsQuota reports whether the standby says that only it has a quota, and has finished a copy. The manual says that
 // quotas are followed only until the first cut-over.
 func (c standbyClaims) keepsQuota(v *ledger.Value) bool {
+	return c.hasCutOver() && slices.ContainsFunc(c.OnlyHere, func(item migrate.Item) bool {
+		return item.Kind == "quota" && isQuotaNamed(v, item.Name)
+	})
+}
+
+// keptQuota is keepsQuota for a quota that the primary lacked at the claimed time, and has set again since. The status
+// then lists it as an omission instead.
+func (h *simHistory) keptQuota(c standbyClaims, v *ledger.Value, until time.Time) bool {
+	isListed := slices.ContainsFunc(c.Omissions, func(d migrate.Difference) bool {
+		return d.Kind == migrate.OfQuotas && isQuotaNamed(v, d.Name)
+	})
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	return isListed && c.hasCutOver() && v.Judge("", until) == nil
+}
+
+func isQuotaNamed(v *ledger.Value, name string) bool {
+	return strings.HasPrefix(name, "user "+strings.TrimPrefix(v.Name, "the quota of ")+":")
+}
+
+func (c standbyClaims) hasCutOver() bool {
 	cutOver := slices.ContainsFunc(c.rows, func(row migrate.Topic) bool { return row.State.Ended() })
 	for _, dropped := range c.dropped {
 		cutOver = cutOver || dropped.at.After(c.Verified[migrate.OfQuotas])
 	}
-	entity := "user " + strings.TrimPrefix(v.Name, "the quota of ") + ":"
-	return cutOver && slices.ContainsFunc(c.OnlyHere, func(item migrate.Item) bool {
-		return item.Kind == "quota" && strings.HasPrefix(item.Name, entity)
-	})
+	return cutOver
 }
 
 // auditStandby checks all claims of a status.
@@ -228,9 +246,12 @@ func (h *simHistory) auditClaims(k *ledger.Client, claims standbyClaims) {
 		if until.IsZero() {
 			continue
 		}
-		if v.Kind == "offset" {
+		switch {
+		case v.Kind == "offset":
 			h.reportClaim("offsets", until, h.auditOffsetOfCopy(k, v, until, claims))
-		} else {
+		case v.Kind == "quota" && h.keptQuota(claims, v, until):
+			excuseKeptQuota.Use()
+		default:
 			h.reportClaim(v.Name, until, h.AuditValueOfCopy(k, v, until))
 		}
 	}
@@ -260,6 +281,9 @@ var excuseRaisedOffset = ledger.NewExcuse("a standby gives a group the start of 
 var excuseDeletedOutput = ledger.NewExcuse("an offset may be ahead of its output in a restored topic",
 	"Offsets wait only for records that the primary has: docs/reference/migration.md#offsets-on-a-standby.")
 
+var excuseLowerOffset = ledger.NewExcuse("a lower offset precedes its output on a standby",
+	"The copy has the output of a higher one: docs/reference/migration.md#offsets-on-a-standby.")
+
 // auditOffsetOfCopy also checks that the copy has the output that was written before the offset was committed.
 func (h *simHistory) auditOffsetOfCopy(k *ledger.Client, v *ledger.Value, asOf time.Time, claims standbyClaims) error {
 	got, atStart, err := offsetOfCopy(k, v)
@@ -275,11 +299,12 @@ func (h *simHistory) auditOffsetOfCopy(k *ledger.Client, v *ledger.Value, asOf t
 		return nil
 	}
 	err = v.Judge(got, asOf)
-	var outputs [][]*ledger.Record // for each commit that can have stored the offset
+	var outputs [][]*ledger.Record  // for each commit that can have stored the offset
+	var replaced [][]*ledger.Record // for each higher offset that it can have replaced
 	for i, w := range v.Writes {
 		if w.Value == got && w.MayTakeEffect() {
 			for _, higher := range loweredBy(w, v.Writes[:i]) {
-				outputs = append(outputs, h.outputBeforeLocked(higher, claims))
+				replaced = append(replaced, h.outputBeforeLocked(higher, claims))
 			}
 			outputs = append(outputs, h.outputBeforeLocked(w.Change, claims))
 		}
@@ -295,6 +320,10 @@ func (h *simHistory) auditOffsetOfCopy(k *ledger.Client, v *ledger.Value, asOf t
 			return nil
 		}
 		err = fmt.Errorf("%s is %s, which is ahead of the output: %w", v.Name, got, err)
+	}
+	if slices.ContainsFunc(replaced, func(output []*ledger.Record) bool { return h.AuditOutput(k, output) == nil }) {
+		excuseLowerOffset.Use()
+		return nil
 	}
 	return err
 }
