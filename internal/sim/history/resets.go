@@ -197,6 +197,11 @@ func (h *simHistory) offerUndo(former *offsetsFile) {
 			continue
 		}
 		v := h.OffsetOf(former.group, x.place)
+		if !h.MayBe(v, x.value()) { // It may have followed the start of the log since the last audit.
+			k := h.Client()
+			k.NoteReportedOffset(v, x.offset)
+			k.Close()
+		}
 		if !h.mayHaveOffset(v, x.value()) {
 			h.Report("undo", ledger.RuleClaim.Broken("%s is said to have been %q, want one of %q", v.Name, x.value(),
 				h.Possible(v)))

@@ -49,7 +49,7 @@ func (k *Client) noteLogStart(v *Value, offset int64, metadata string) error {
 	l.Mu.Lock()
 	mayHaveRisen := slices.ContainsFunc(v.Writes, func(w Write) bool { return w.Value != got && w.mayFollowTo(got) })
 	l.Mu.Unlock()
-	if !mayHaveRisen {
+	if !mayHaveRisen || metadata != "" { // A raised offset has no metadata.
 		return nil
 	}
 	start, err := k.logStart(v.Place)
@@ -61,11 +61,24 @@ func (k *Client) noteLogStart(v *Value, offset int64, metadata string) error {
 	switch {
 	case offset <= start:
 		v.atStart[got] = true
-	case k.C != l.C && metadata == "" && v.Place.mayStartAt(offset, l.Now()): // A raised offset has no metadata.
+	case k.C != l.C && v.Place.mayStartAt(offset, l.Now()):
 		excuseEarlyRaise.Use()
 		v.atStart[got] = true
 	}
 	return nil
+}
+
+// NoteReportedOffset is noteLogStart for an offset that a command has printed. If a fault hides the start of the log,
+// the records below the offset must be removable.
+func (k *Client) NoteReportedOffset(v *Value, offset int64) {
+	if k.noteLogStart(v, offset, "") == nil {
+		return
+	}
+	k.L.Mu.Lock()
+	defer k.L.Mu.Unlock()
+	if v.Place.mayStartAt(offset, k.L.Now()) {
+		v.atStart[strconv.FormatInt(offset, 10)] = true
+	}
 }
 
 var excuseEarlyRaise = NewExcuse("a copy has a raised offset before it deletes the records below it",
