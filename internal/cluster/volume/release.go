@@ -60,6 +60,10 @@ func (v *Volume) StopReads() (resume func()) {
 // Abandon fails the volume, which ends all waits for it, and discards the changes that are not committed.
 func (v *Volume) Abandon(cause error) { v.fail(fmt.Errorf("%w: %w", errStuck, cause)) }
 
+// MarkLost fails the volume with ErrLost. The caller must know that another broker has written its fence, because the
+// changes that are not committed are discarded.
+func (v *Volume) MarkLost() { v.fail(ErrLost) }
+
 // Limit abandons the volume unless done is called within the given time. It commits the pending changes first, because
 // they may have been acknowledged. While the store accepts no commit, the volume could not be reopened anyway, so that
 // wait ends only with a commit, a new owner, or Release.

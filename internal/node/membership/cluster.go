@@ -100,6 +100,7 @@ func (c *Cluster) newFollower(processID uint64) *control.Follower {
 		Followed: func() {
 			c.noteLayout()
 			c.applyLease()
+			c.dropReplaced()
 			c.applyOrders()
 		},
 		Published: func() control.Location {

@@ -34,10 +34,12 @@ type ownership struct {
 	controller *controller        // nil except for volume 0
 	release    context.CancelFunc // hands the volume over; nil for volume 0, which package member hands over
 	fenced     bool               // the takeover has written its fence; owned by the goroutine of Cluster.own
+	formerRun  int32              // the run that the layout had for the volume when the ownership started
 
 	volume  atomic.Pointer[volume.Volume] // nil until the volume is open
 	modulus atomic.Uint32                 // that of the volume; it is raised only when the children exist
 	home    atomic.Pointer[servedHome]    // nil while the volume is not served
+	lastRun atomic.Pointer[int32]         // that of the last home, also while it closes; nil before the first
 	paused  atomic.Pointer[time.Time]     // when the ownership started, or its last home started to close
 	closed  atomic.Bool                   // the volume is closed, and only its local copy remains
 	splits  chan uint32                   // the modulus that was ordered
@@ -54,6 +56,7 @@ type servedHome struct {
 
 func (c *Cluster) newOwnership(number uint32) *ownership {
 	x := &ownership{cluster: c, number: number, splits: make(chan uint32, 1), offline: make(chan struct{})}
+	x.formerRun = c.Follower.Layout().VolumeOf(uint64(number)).Run
 	x.paused.Store(new(time.Now()))
 	return x
 }
@@ -112,6 +115,7 @@ func (x *ownership) openHome(ctx context.Context) (only bool, err error) {
 		return false, err
 	}
 	h := &servedHome{Home: home, HomeParts: home.Parts()}
+	x.lastRun.Store(new(h.Catalog.Run()))
 	only = h.Serve()
 	x.home.Store(h)
 	c.Follower.Report()
@@ -232,6 +236,15 @@ func (x *ownership) split(ctx context.Context, modulus uint32, limit time.Durati
 	x.cluster.parts.Logger.Info("split a volume",
 		"volume", x.number, "volumes", modulus, "paused", time.Since(started).Round(time.Millisecond))
 	return nil
+}
+
+// isReplacedIn reports whether l shows that another broker has served the volume after this one, and so has fenced it.
+// A run that was known before the takeover proves nothing, because a loss of commits can set the run number back.
+func (x *ownership) isReplacedIn(l *layout.Layout) bool {
+	v := l.VolumeOf(uint64(x.number)) // This is the parent's entry until a new child is announced.
+	servedElsewhere := v.Number == x.number && v.Owner != x.cluster.ID && v.Owner != layout.None
+	own := x.lastRun.Load()
+	return servedElsewhere && own != nil && v.Run > max(*own, x.formerRun)
 }
 
 // stuck returns an error if opening, splitting or closing the volume has been taking too long.

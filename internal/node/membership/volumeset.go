@@ -160,6 +160,17 @@ func entriesOf(homes []HomeParts) (out []member.VolumeEntry) {
 	return out
 }
 
+// dropReplaced stops the volumes that other brokers serve by now. A broker that is cut off from the store cannot read
+// their fences, and its clients would wait for commits that can never succeed.
+func (c *Cluster) dropReplaced() {
+	l := c.Follower.Layout()
+	for _, x := range c.volumes.sorted() {
+		if x.isReplacedIn(l) {
+			x.volume.Load().MarkLost()
+		}
+	}
+}
+
 // applyOrders starts to open, split and close volumes as the controller has ordered.
 //
 // A broker that has no controller, or cannot commit, could not complete a handover. It keeps its volumes until it is

@@ -194,3 +194,41 @@ func TestStopEndsDuringOutage(t *testing.T) {
 		}
 	})
 }
+
+// TestReplacedOwnerReleasesProducers cuts an owner off from the store, so that it cannot read its successor's fence.
+// One of the two partitions is on the controller.
+func TestReplacedOwnerReleasesProducers(t *testing.T) {
+	for partition := range int32(2) {
+		t.Run(fmt.Sprint(partition), func(t *testing.T) {
+			world.Simulate(t, world.Options{Brokers: 2, Settings: []string{"store.volumes=2"}}, func(t *testing.T, c *world.Cluster) {
+				k, waiting := c.Client(), c.Client()
+				k.CreateTopic("t", 2)
+				world.Elapse(time.Minute)
+				owner, other := k.Locate(world.ToLeader("t", partition)), k.Locate(world.ToLeader("t", 1-partition))
+				if owner == other {
+					t.Fatal("one broker has both volumes")
+				}
+				write := func(k *world.Client, id int32) error {
+					req := world.AppendRequest("t", partition, fixture.BatchOf(-1, -1, -1, 1, 0))
+					req.TimeoutMillis = 30_000
+					resp, err := k.At(id, req)
+					if err != nil {
+						return err
+					}
+					return world.ErrorIn(resp)
+				}
+				c.CutStore(owner)
+				defer c.Heal(owner)
+				world.Elapse(7 * time.Second) // The client's own timeout must not end the request.
+				released := make(chan error, 1)
+				go func() { released <- write(waiting, owner) }()
+				c.Within(20*time.Second, "the takeover", func() error { return write(k, other) })
+				served := time.Now()
+				if err := <-released; err == nil || time.Since(served) > 2*time.Second {
+					t.Errorf("the request ended %v after the takeover, with %v", time.Since(served), err)
+				}
+				awaitLogged(c, 2*time.Second, "another broker has taken over", 1)
+			})
+		})
+	}
+}
