@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -19,15 +20,23 @@ const (
 	idleConnsMax = 512
 	// idleMax is how long an idle connection is kept.
 	idleMax = time.Minute
+	// unconfirmedMax is how long a pool is used if its broker does not send addressHeader, as those before 0.9 do not.
+	unconfirmedMax = 5 * time.Second
 )
 
 // pools holds the connections for calls. Each address has its own pool, which can be emptied without affecting others.
 type pools struct {
 	sync.Mutex
-	byAddress map[string]*http.Transport
+	byAddress map[string]*pool
 }
 
-func (p *Port) pool(address string) *http.Transport {
+// pool holds the connections to one address.
+type pool struct {
+	*http.Transport
+	created time.Time
+}
+
+func (p *Port) pool(address string) *pool {
 	p.pools.Lock()
 	defer p.pools.Unlock()
 	if t := p.pools.byAddress[address]; t != nil {
@@ -38,7 +47,7 @@ func (p *Port) pool(address string) *http.Transport {
 		for _, t := range p.pools.byAddress {
 			t.CloseIdleConnections()
 		}
-		p.pools.byAddress = map[string]*http.Transport{}
+		p.pools.byAddress = map[string]*pool{}
 	}
 	// Proxy is nil, so the environment has no effect. MaxConnsPerHost is 0, so a call never waits for another.
 	t := &http.Transport{
@@ -50,8 +59,23 @@ func (p *Port) pool(address string) *http.Transport {
 		DisableCompression:     true,
 		MaxResponseHeaderBytes: headerBytesMax,
 	}
-	p.pools.byAddress[address] = t
-	return t
+	p.pools.byAddress[address] = &pool{Transport: t, created: time.Now()}
+	return p.pools.byAddress[address]
+}
+
+// checkResponder discards a pool that may lead to another broker than the one at address, so that the next call
+// resolves the name again. A name can be stale after brokers have swapped their IP addresses, and retries would keep
+// such a connection open for ever. Calls in progress continue.
+func (p *Port) checkResponder(used *pool, address, responder string) {
+	if responder == address || (responder == "" && time.Since(used.created) < unconfirmedMax) {
+		return
+	}
+	p.pools.Lock()
+	if p.pools.byAddress[address] == used {
+		delete(p.pools.byAddress, address)
+	}
+	p.pools.Unlock()
+	used.CloseIdleConnections()
 }
 
 // Call implements Transport.
@@ -65,7 +89,7 @@ func (p *Port) Call(ctx context.Context, address, name string, request []byte, r
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	ctx = httptrace.WithClientTrace(ctx, trace)
 	pool := p.pool(address)
-	status, body, err := post(ctx, pool, name, request, responseBytesMax)
+	r, err := post(ctx, pool, name, request, responseBytesMax)
 	switch {
 	case err != nil && !connected.Load():
 		return nil, notSent(err)
@@ -74,35 +98,47 @@ func (p *Port) Call(ctx context.Context, address, name string, request []byte, r
 			pool.CloseIdleConnections() // they may be dead too, and each would fail one more call
 		}
 		return nil, err
-	case status == statusNotSent:
-		return nil, notSent(errors.New(string(body)))
-	case status != http.StatusOK:
-		return nil, errors.New(string(body))
 	}
-	return body, nil
+	p.checkResponder(pool, address, r.responder)
+	if r.status == http.StatusOK {
+		return r.body, nil
+	}
+	err = errors.New(string(r.body))
+	if r.responder != "" && r.responder != address {
+		err = fmt.Errorf("the address leads to the broker %s: %w", r.responder, err)
+	}
+	if r.status == statusNotSent {
+		return nil, notSent(err)
+	}
+	return nil, err
 }
 
-func post(
-	ctx context.Context, pool *http.Transport, name string, request []byte, bytesMax int64,
-) (status int, body []byte, err error) {
+// reply is the HTTP response to a call.
+type reply struct {
+	status    int
+	responder string // see addressHeader
+	body      []byte
+}
+
+func post(ctx context.Context, pool *pool, name string, request []byte, bytesMax int64) (reply, error) {
 	// The pool ignores the host, and provides TLS itself. net/http never repeats a POST of which it has written a byte,
 	// unless it has an Idempotency-Key header.
 	target := "http://peer/" + url.PathEscape(name)
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target, bytes.NewReader(request))
 	if err != nil {
-		return 0, nil, err
+		return reply{}, err
 	}
 	resp, err := pool.RoundTrip(req)
 	if err != nil {
-		return 0, nil, err
+		return reply{}, err
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		bytesMax = errorBytesMax
 	}
 	if err := checkSize("response", resp.ContentLength, bytesMax); err != nil {
-		return 0, nil, err
+		return reply{}, err
 	}
-	body, err = readBytes(resp.Body, resp.ContentLength)
-	return resp.StatusCode, body, err
+	body, err := readBytes(resp.Body, resp.ContentLength)
+	return reply{status: resp.StatusCode, responder: resp.Header.Get(addressHeader), body: body}, err
 }

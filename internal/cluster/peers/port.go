@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ottla/internal/base/timing"
@@ -48,6 +49,8 @@ type Port struct {
 	calls    *chanListener // passes authenticated connections to the HTTP server
 	pools    pools
 	relayed  relayed
+
+	advertised atomic.Pointer[string] // nil before Advertise
 
 	hellos, callConns, streams slots
 }
@@ -96,6 +99,10 @@ func Listen(address string, secret []byte, hellosMax int, logger *slog.Logger) (
 	p.running.Go(p.serveCalls)
 	return p, nil
 }
+
+// Advertise sets the address by which the other brokers know this one. Responses include it, so that a caller notices
+// if it has reached the wrong broker.
+func (p *Port) Advertise(address string) { p.advertised.Store(&address) }
 
 // Addr implements Network.
 func (p *Port) Addr() *net.TCPAddr { return p.listener.Addr().(*net.TCPAddr) }

@@ -196,6 +196,44 @@ func TestDeadConnectionsFailOneCall(t *testing.T) {
 	wantOK(t, call(t.Context(), echo, p, to, "x"))
 }
 
+// TestStaleNameIsResolvedAgain gives the pool of an address a connection to another broker, as a stale name does.
+func TestStaleNameIsResolvedAgain(t *testing.T) {
+	for _, advertises := range []bool{true, false} {
+		from, meant, wrong := openPort(t, testSecret), openPort(t, testSecret), openPort(t, testSecret)
+		to := meant.Addr().String()
+		meant.Advertise(to)
+		runs := handleEcho(echo, meant.Mux())
+		handleEcho(echo, wrong.Mux())
+		stale := from.pool(wrong.Addr().String())
+		from.pools.byAddress[to] = stale
+		if advertises {
+			wrong.Advertise("other:9093")
+		} else {
+			stale.created = time.Now().Add(time.Hour)
+			wantOK(t, call(t.Context(), echo, from, to, "x"))
+			stale.created = time.Now().Add(-unconfirmedMax)
+		}
+		wantOK(t, call(t.Context(), echo, from, to, "x"))
+		renewed := from.pool(to)
+		renewed.created = time.Now().Add(-time.Hour)
+		wantOK(t, call(t.Context(), echo, from, to, "x"))
+		if kept := from.pool(to) == renewed; runs.Load() != 1 || !kept {
+			t.Errorf("advertises=%t: the right broker got %d calls; its pool was kept: %t", advertises, runs.Load(), kept)
+		}
+	}
+}
+
+func TestUnknownCallAtWrongBroker(t *testing.T) {
+	p := openPort(t, testSecret)
+	p.Advertise("other:9093")
+	err := call(t.Context(), echo, openPort(t, testSecret), p.Addr().String(), "x")
+	if !IsUnknownCall(err) || !strings.Contains(err.Error(), "leads to the broker other:9093") {
+		t.Error(err)
+	}
+	// An older caller would keep its connection. sendRaw fails unless the broker closes it.
+	sendRaw(t, p, rawConfig(testSecret), strings.Replace(rawEcho, "Connection: close\r\n", "", 1))
+}
+
 func TestSilentHandshake(t *testing.T) {
 	l, quick := listen(t), echo
 	defer l.Close()

@@ -18,6 +18,9 @@ const (
 	statusFailed  = http.StatusInternalServerError
 )
 
+// addressHeader is the header of a response that has the advertised address of the responding broker.
+const addressHeader = "Ottla-Address"
+
 // headerBytesMax limits the HTTP header of a request or response.
 const headerBytesMax = 4 << 10
 
@@ -46,7 +49,14 @@ func (p *Port) receiveCalls(secure *tls.Conn) error {
 
 func (p *Port) serveCall(w http.ResponseWriter, r *http.Request) {
 	control := http.NewResponseController(w) // its methods fail only on a closed connection
+	if address := p.advertised.Load(); address != nil {
+		w.Header().Set(addressHeader, *address)
+	}
 	h, done, err := p.mux.admit(strings.TrimPrefix(r.URL.Path, "/"), r.ContentLength)
+	if IsUnknownCall(err) {
+		// The caller may have meant the controller. Before 0.9, only a closed connection makes it resolve a name again.
+		w.Header().Set("Connection", "close")
+	}
 	if err != nil {
 		// Closing with unread data would reset the connection, and the caller would not learn that it may retry.
 		_ = control.SetReadDeadline(time.Now().Add(helloMax))

@@ -187,9 +187,12 @@ func (p *process) connect(ctx context.Context) (err error) {
 		return fmt.Errorf("store=%s: %w", location, err)
 	}
 	address := net.JoinHostPort(bind, c.Text("store.peer.port"))
-	if p.port, err = peers.Listen(address, p.secret, p.options.PeerHellosMax, p.options.LimitedLogger); err != nil {
+	port, err := peers.Listen(address, p.secret, p.options.PeerHellosMax, p.options.LimitedLogger)
+	if err != nil {
 		return fmt.Errorf("cannot listen for other brokers: %w (choose another port with store.peer.port)", err)
 	}
+	p.port = port
+	port.Advertise(p.address())
 	return nil
 }
 
