@@ -39,23 +39,23 @@ func (s *Azure) Settings(ctx context.Context) (settings Settings) {
 		// The inference comes after the reading of versioning, which changes what a deletion shows.
 		inferred := s.inferSoftDelete(ctx, &settings)
 		if !inferred {
-			settings.Unchecked = append(settings.Unchecked, "soft delete: "+err.Error())
+			settings.addUnread(AboutSoftDelete, "soft delete: "+err.Error())
 		} else if settings.SoftDeleteAtLeast {
-			settings.Unchecked = append(settings.Unchecked, "the retention of soft delete: "+err.Error())
+			settings.addUnread(AboutSoftDelete, "the retention of soft delete: "+err.Error())
 		}
 	}
 	if versioningErr == nil && !settings.Versioning {
 		settings.Versioning, versioningErr = s.hasOldVersions(ctx)
 	}
 	if versioningErr != nil {
-		settings.Unchecked = append(settings.Unchecked, "versioning: "+versioningErr.Error())
+		settings.addUnread(AboutVersioning, "versioning: "+versioningErr.Error())
 	}
 	if settings.Lock, err = s.lock(ctx); err != nil {
-		settings.Unchecked = append(settings.Unchecked, "locks: "+err.Error())
+		settings.addUnread(AboutLock, "locks: "+err.Error())
 	}
 	settings.RulesHidden = true
 	settings.Archived = s.archived.describe(ctx, s)
-	settings.Unchecked = append(settings.Unchecked, "lifecycle rules: credentials for blobs cannot read them; "+
+	settings.addUnread(AboutLifecycle, "lifecycle rules: credentials for blobs cannot read them; "+
 		`run "az storage account management-policy show"`)
 	return settings
 }

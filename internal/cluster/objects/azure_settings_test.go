@@ -71,10 +71,11 @@ func TestAzureSoftDeleteWithContainerRole(t *testing.T) {
 				err = s.Delete(t.Context(), []string{"a"})
 			}
 			settings := s.Settings(t.Context())
-			for i, text := range settings.Unchecked {
-				settings.Unchecked[i], _, _ = strings.Cut(text, ":")
+			unchecked := settings.UncheckedTexts()
+			for i, text := range unchecked {
+				unchecked[i], _, _ = strings.Cut(text, ":")
 			}
-			if got := fmt.Sprint(settings.SoftDelete, settings.SoftDeleteAtLeast, settings.Unchecked); err != nil || got != c.want {
+			if got := fmt.Sprint(settings.SoftDelete, settings.SoftDeleteAtLeast, unchecked); err != nil || got != c.want {
 				t.Errorf("got %s, %v; want %s", got, err, c.want)
 			}
 		})

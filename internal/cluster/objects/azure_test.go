@@ -262,10 +262,11 @@ func TestAzureSettings(t *testing.T) {
 		}
 		for _, s := range []Inspector{writer, f.open(t, "AccountKey="+azureKey)} {
 			settings := s.Settings(t.Context())
-			for i, text := range settings.Unchecked {
-				settings.Unchecked[i], _, _ = strings.Cut(text, ":")
+			unchecked := settings.UncheckedTexts()
+			for i, text := range unchecked {
+				unchecked[i], _, _ = strings.Cut(text, ":")
 			}
-			if got := fmt.Sprint(settings.SoftDelete, settings.Versioning, settings.Unchecked); got != c.want {
+			if got := fmt.Sprint(settings.SoftDelete, settings.Versioning, unchecked); got != c.want {
 				t.Errorf("got %s, want %s", got, c.want)
 			}
 		}

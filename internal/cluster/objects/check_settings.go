@@ -27,7 +27,8 @@ func checkSettings(ctx context.Context, s Store) (rule string) {
 			"soft_delete", retention, "versioning", settings.Versioning)
 	}
 	if observed && len(settings.Unchecked) > 0 {
-		o.logger.Info("some settings of the bucket were not checked", "reasons", strings.Join(settings.Unchecked, "; "))
+		o.logger.Info("some settings of the bucket were not checked",
+			"reasons", strings.Join(settings.UncheckedTexts(), "; "))
 	}
 	return settings.Expiry
 }

@@ -22,7 +22,7 @@ func (silentSettings) Provider() string { return "azure" }
 
 func (silentSettings) Settings(ctx context.Context) Settings {
 	<-ctx.Done()
-	return Settings{Unchecked: []string{"soft delete: " + ctx.Err().Error()}}
+	return Settings{Unchecked: []Unread{{About: AboutSoftDelete, Text: "soft delete: " + ctx.Err().Error()}}}
 }
 
 func TestCheckDoesNotWaitForSettings(t *testing.T) {
@@ -48,7 +48,7 @@ func TestAzureSettingsWithSignatureForContainer(t *testing.T) {
 		}
 		return denied
 	})
-	if got := s.Settings(t.Context()).Unchecked[0]; !strings.HasPrefix(got, "soft delete: ") || !strings.Contains(got, "resource type") {
+	if got := s.Settings(t.Context()).WhyUnread(AboutSoftDelete); !strings.HasPrefix(got, "soft delete: ") || !strings.Contains(got, "resource type") {
 		t.Error(got)
 	}
 }

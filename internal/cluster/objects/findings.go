@@ -44,33 +44,19 @@ type Finding struct {
 	FromObjects bool `json:"from_objects,omitempty"`
 }
 
-// WhyUnread returns the entry of s.Unchecked that is about a subject, or "" if it was read. An entry that names no
-// subject is about all.
-func (s Settings) WhyUnread(subject string) string {
-	subjects := []string{"soft delete", "versioning", "lifecycle", "archive tiers", "lock"}
-	for _, entry := range s.Unchecked {
-		about, _, _ := strings.Cut(entry, ":")
-		names := func(subject string) bool { return strings.Contains(about, subject) }
-		if names(subject) || !slices.ContainsFunc(subjects, names) {
-			return entry
-		}
-	}
-	return ""
-}
-
 // Findings assesses each setting, always in the same order.
 func (s Settings) Findings() []Finding {
-	rulesUnread := s.WhyUnread("lifecycle")
+	rulesUnread := s.WhyUnread(AboutLifecycle)
 	expiry := assess(SettingExpiry, cmp.Or(s.Expiry, s.Announced), rulesUnread)
 	expiry.FromObjects = s.Expiry == "" && s.Announced != ""
-	archive := assess(SettingArchive, cmp.Or(s.Archive, s.Archived), cmp.Or(rulesUnread, s.WhyUnread("archive tiers")))
+	archive := assess(SettingArchive, cmp.Or(s.Archive, s.Archived), s.WhyUnread(AboutLifecycle|AboutArchiveTiers))
 	archive.FromObjects = s.Archive == "" && s.Archived != ""
 	return []Finding{
 		expiry,
 		archive,
 		s.assessVersioning(),
-		assess(SettingSoftDelete, s.describeSoftDelete(), s.WhyUnread("soft delete")),
-		assess(SettingLock, s.Lock, s.WhyUnread("lock")),
+		assess(SettingSoftDelete, s.describeSoftDelete(), s.WhyUnread(AboutSoftDelete)),
+		assess(SettingLock, s.Lock, s.WhyUnread(AboutLock)),
 	}
 }
 
@@ -89,10 +75,10 @@ func shorten(text string) string {
 }
 
 func (s Settings) assessVersioning() Finding {
-	rulesUnread := s.WhyUnread("lifecycle")
+	rulesUnread := s.WhyUnread(AboutLifecycle)
 	switch {
 	case !s.Versioning:
-		return assess(SettingVersioning, "", s.WhyUnread("versioning"))
+		return assess(SettingVersioning, "", s.WhyUnread(AboutVersioning))
 	case s.VersionsKept > 0:
 		detail := "old versions are gone within " + phrase.SpanInWords(s.VersionsKept.Seconds())
 		return Finding{Setting: SettingVersioning, State: Fine, Detail: detail}
@@ -118,7 +104,7 @@ func (s Settings) describeSoftDelete() string {
 // time is known. The periods add up, because an expired version can be soft-deleted.
 func (s Settings) Keeps() (kept time.Duration, unknown string) {
 	versioning := s.assessVersioning()
-	softDeleteUnread := s.WhyUnread("soft delete")
+	softDeleteUnread := s.WhyUnread(AboutSoftDelete)
 	switch {
 	case versioning.State == Harmful:
 		return 0, "the bucket's " + versioning.Detail

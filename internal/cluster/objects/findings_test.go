@@ -218,7 +218,7 @@ func TestAzureFindings(t *testing.T) {
 
 func TestFindingOutlivesFailedCheck(t *testing.T) {
 	findings := Settings{Archive: "a rule", SoftDelete: time.Hour}.Findings()
-	findings = CarryOver(Settings{Unchecked: []string{"no response"}}.Findings(), findings)
+	findings = CarryOver(Settings{Unchecked: []Unread{{About: AboutAll, Text: "no response"}}}.Findings(), findings)
 	if FindingOf(findings, SettingArchive).State != Harmful || FindingOf(findings, SettingExpiry).State != Unchecked {
 		t.Errorf("after a failure: %v", findings)
 	}
@@ -279,5 +279,12 @@ func TestAzureRenewsOldDeletion(t *testing.T) {
 		if got := FindingOf(s.Settings(t.Context()).Findings(), SettingSoftDelete); got.State != c.want {
 			t.Errorf("%+v: got %+v", c, got)
 		}
+	}
+}
+
+func TestWordingDoesNotDecideWhatIsUnchecked(t *testing.T) {
+	s := Settings{Unchecked: []Unread{{About: AboutVersioning, Text: "blocked: soft delete"}}}
+	if got := summary(s); got != "versioning=unchecked keeps=?" {
+		t.Error(got)
 	}
 }

@@ -95,8 +95,10 @@ func (s *GCS) Settings(ctx context.Context) Settings {
 			reason = "grant storage.buckets.get on the bucket"
 		}
 		return Settings{
-			Unchecked: []string{
-				"soft delete: " + reason, "versioning: " + reason, "lifecycle rules and locks: " + reason,
+			Unchecked: []Unread{
+				{About: AboutSoftDelete, Text: "soft delete: " + reason},
+				{About: AboutVersioning, Text: "versioning: " + reason},
+				{About: AboutLifecycle | AboutLock, Text: "lifecycle rules and locks: " + reason},
 			},
 		}
 	}
@@ -110,7 +112,7 @@ func (s *GCS) Settings(ctx context.Context) Settings {
 	if !out.Versioning { // Old versions remain after versioning has been turned off.
 		var err error
 		if out.Versioning, err = s.hasOldVersions(ctx); err != nil {
-			out.Unchecked = append(out.Unchecked, "versioning: "+err.Error())
+			out.addUnread(AboutVersioning, "versioning: "+err.Error())
 		}
 	}
 	for _, r := range b.Lifecycle.Rule {

@@ -341,7 +341,7 @@ func TestGCSSettings(t *testing.T) {
 		}
 		return kind == "bucket"
 	})
-	if got := s.Settings(t.Context()).Unchecked; len(got) != 3 || !strings.Contains(got[0], "storage.buckets.get") {
+	if got := s.Settings(t.Context()).UncheckedTexts(); len(got) != 3 || !strings.Contains(got[0], "storage.buckets.get") {
 		t.Errorf("unchecked: %q", got)
 	}
 	if err := check(t, s); err != nil {

@@ -22,7 +22,7 @@ func (*S3) Provider() string { return "aws" }
 func (s *S3) Settings(ctx context.Context) (out Settings) {
 	s.readVersioning(ctx, &out)
 	s.readRules(ctx, &out)
-	if out.Versioning || out.WhyUnread("versioning") != "" { // Object Lock needs versioning.
+	if out.Versioning || out.WhyUnread(AboutVersioning) != "" { // Object Lock needs versioning.
 		s.readLock(ctx, &out)
 	}
 	s.recheckExpiration(ctx)
@@ -47,14 +47,14 @@ func (s *S3) readVersioning(ctx context.Context, out *Settings) {
 		on, known := s.inferVersioning(err)
 		out.Versioning = on
 		if !known {
-			out.Unchecked = append(out.Unchecked, "versioning: "+whyUnread(err, "s3:GetBucketVersioning"))
+			out.addUnread(AboutVersioning, "versioning: "+whyUnread(err, "s3:GetBucketVersioning"))
 		}
 		return
 	}
 	out.Versioning = versioning.Status == "Enabled" || versioning.Status == "Suspended"
 	s.versionedWhenRead.Store(new(out.Versioning))
 	if !out.Versioning && versioning.Status != "" {
-		out.Unchecked = append(out.Unchecked, fmt.Sprintf("versioning: the status %.40q is unknown", versioning.Status))
+		out.addUnread(AboutVersioning, fmt.Sprintf("versioning: the status %.40q is unknown", versioning.Status))
 	}
 }
 
@@ -65,7 +65,7 @@ func (s *S3) readRules(ctx context.Context, out *Settings) {
 	}
 	if err := s.setting(ctx, "lifecycle", &lifecycle); err != nil {
 		if !hasS3Code(err, "NoSuchLifecycleConfiguration") {
-			out.Unchecked = append(out.Unchecked, "lifecycle rules: "+whyUnread(err, "s3:GetLifecycleConfiguration"))
+			out.addUnread(AboutLifecycle, "lifecycle rules: "+whyUnread(err, "s3:GetLifecycleConfiguration"))
 		}
 		return
 	}
@@ -102,9 +102,9 @@ func (s *S3) readArchiveTiers(ctx context.Context, out *Settings) {
 	}
 	switch {
 	case err != nil:
-		out.Unchecked = append(out.Unchecked, "archive tiers: "+whyUnread(err, "s3:GetIntelligentTieringConfiguration"))
+		out.addUnread(AboutArchiveTiers, "archive tiers: "+whyUnread(err, "s3:GetIntelligentTieringConfiguration"))
 	case list.IsTruncated || !strings.Contains(list.XMLName.Local, "IntelligentTiering"):
-		out.Unchecked = append(out.Unchecked, "archive tiers: the server did not list all configurations")
+		out.addUnread(AboutArchiveTiers, "archive tiers: the server did not list all configurations")
 	}
 }
 
@@ -117,7 +117,7 @@ func (s *S3) readLock(ctx context.Context, out *Settings) {
 	}
 	err := s.setting(ctx, "object-lock", &lock)
 	if err != nil && !hasS3Code(err, "ObjectLockConfigurationNotFoundError") {
-		out.Unchecked = append(out.Unchecked, "object lock: "+whyUnread(err, "s3:GetBucketObjectLockConfiguration"))
+		out.addUnread(AboutLock, "object lock: "+whyUnread(err, "s3:GetBucketObjectLockConfiguration"))
 	}
 	const leapYear = 366 * day
 	out.LockedFor = time.Duration(lock.Days)*day + time.Duration(lock.Years)*leapYear

@@ -53,7 +53,7 @@ func TestS3Settings(t *testing.T) {
 	} {
 		responses = map[string]string{"versioning=": c.versioning, "lifecycle=": c.lifecycle, "object-lock=": noLock}
 		got := s.Settings(t.Context())
-		unchecked := strings.Join(got.Unchecked, "\n")
+		unchecked := strings.Join(got.UncheckedTexts(), "\n")
 		if got.Versioning != c.on || (got.Expiry != "") != c.expires || (unchecked == "") != (c.unchecked == "") || !strings.Contains(unchecked, c.unchecked) {
 			t.Errorf("%+v: got %+v", c, got)
 		}

@@ -36,8 +36,51 @@ type Settings struct {
 	// Lock describes a retention policy or a hold that applies to new objects. LockedFor is its period, if known.
 	Lock      string
 	LockedFor time.Duration
-	// Unchecked has an entry for each setting that could not be read, in the form "versioning: the reason".
-	Unchecked []string
+	// Unchecked has an entry for each setting that could not be read.
+	Unchecked []Unread
+}
+
+// Subjects is a set of the parts of a bucket's configuration.
+type Subjects uint8
+
+// The parts that can fail to be read separately.
+const (
+	AboutSoftDelete Subjects = 1 << iota
+	AboutVersioning
+	AboutLifecycle
+	AboutArchiveTiers
+	AboutLock
+
+	AboutAll = ^Subjects(0)
+)
+
+// Unread is a failure to read a part of a bucket's configuration.
+type Unread struct {
+	About Subjects
+	Text  string // for the operator, in the form "versioning: the reason"
+}
+
+func (s *Settings) addUnread(about Subjects, text string) {
+	s.Unchecked = append(s.Unchecked, Unread{About: about, Text: text})
+}
+
+// WhyUnread returns the text of the first failure to read one of the subjects, or "" if they were read.
+func (s Settings) WhyUnread(about Subjects) string {
+	for _, u := range s.Unchecked {
+		if u.About&about != 0 {
+			return u.Text
+		}
+	}
+	return ""
+}
+
+// UncheckedTexts returns the texts of s.Unchecked. The result is never nil.
+func (s Settings) UncheckedTexts() []string {
+	texts := make([]string, len(s.Unchecked))
+	for i, u := range s.Unchecked {
+		texts[i] = u.Text
+	}
+	return texts
 }
 
 // Inspector is implemented by the stores that are a provider's buckets.

@@ -37,18 +37,18 @@ func inspectBucket(ctx context.Context, store objects.Store) *Bucket {
 	b := &Bucket{
 		Provider:          inspector.Provider(),
 		SoftDeleteAtLeast: s.SoftDeleteAtLeast,
-		Unchecked:         append([]string{}, s.Unchecked...),
+		Unchecked:         s.UncheckedTexts(),
 		Findings:          s.Findings(),
 		settings:          s,
 	}
 	// A setting is known if it was found to be on, or if it could be read.
-	if s.SoftDelete > 0 || s.WhyUnread("soft delete") == "" {
+	if s.SoftDelete > 0 || s.WhyUnread(objects.AboutSoftDelete) == "" {
 		b.SoftDeleteSeconds = new(wholeSeconds(s.SoftDelete))
 	}
-	if s.Versioning || s.WhyUnread("versioning") == "" {
+	if s.Versioning || s.WhyUnread(objects.AboutVersioning) == "" {
 		b.Versioning = &s.Versioning
 	}
-	if expiry := cmp.Or(s.Expiry, s.Announced); expiry != "" || s.WhyUnread("lifecycle") == "" {
+	if expiry := cmp.Or(s.Expiry, s.Announced); expiry != "" || s.WhyUnread(objects.AboutLifecycle) == "" {
 		b.Expiry = &expiry
 	}
 	return b

@@ -134,9 +134,9 @@ func TestBucketLimitsErasure(t *testing.T) {
 		ending   string
 	}{
 		{objects.Settings{}, "is gone"},
-		{objects.Settings{Unchecked: []string{"lifecycle rules: denied"}}, "is gone"},
-		{objects.Settings{Unchecked: []string{"versioning: denied"}}, "not known yet"},
-		{objects.Settings{Unchecked: []string{"no response"}}, "not known yet"},
+		{objects.Settings{Unchecked: []objects.Unread{{About: objects.AboutLifecycle, Text: "lifecycle rules: denied"}}}, "is gone"},
+		{objects.Settings{Unchecked: []objects.Unread{{About: objects.AboutVersioning, Text: "versioning: denied"}}}, "not known yet"},
+		{objects.Settings{Unchecked: []objects.Unread{{About: objects.AboutAll, Text: "no response"}}}, "not known yet"},
 		{objects.Settings{Versioning: true}, "not known yet"},
 		{objects.Settings{SoftDelete: time.Hour}, "not known yet"},
 	} {
@@ -149,7 +149,7 @@ func TestBucketLimitsErasure(t *testing.T) {
 }
 
 func TestStatusUsesFindingsOfBrokers(t *testing.T) {
-	denied := objects.Settings{Unchecked: []string{"denied"}}
+	denied := objects.Settings{Unchecked: []objects.Unread{{About: objects.AboutAll, Text: "denied"}}}
 	for _, c := range []struct {
 		own, brokers objects.Settings
 		lives        bool

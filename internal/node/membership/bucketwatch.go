@@ -48,7 +48,9 @@ func newBucketWatch(ctx context.Context, store objects.Store, m *metrics.Bucket,
 	w := &bucketWatch{store: store, bucket: bucket, metrics: m, logger: logger}
 	entries, _ := w.entries(ctx) // Without them, the time of erasure is only unknown for longer.
 	state := member.NewestBucket(entries)
-	pending := objects.Settings{Unchecked: []string{"the settings: the broker has just started"}}
+	pending := objects.Settings{
+		Unchecked: []objects.Unread{{About: objects.AboutAll, Text: "the settings: the broker has just started"}},
+	}
 	state.Findings = objects.CarryOver(pending.Findings(), state.Findings)
 	_, state.Unknown = pending.Keeps()
 	w.publish(state)

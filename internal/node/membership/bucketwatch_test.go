@@ -28,7 +28,7 @@ func (*watchedBucket) Provider() string { return "google" }
 func (b *watchedBucket) Settings(context.Context) objects.Settings {
 	if b.failures > 0 {
 		b.failures--
-		return objects.Settings{Unchecked: []string{"no response"}}
+		return objects.Settings{Unchecked: []objects.Unread{{About: objects.AboutAll, Text: "no response"}}}
 	}
 	return b.settings
 }
@@ -84,7 +84,7 @@ func TestErasureAllowsForBucket(t *testing.T) {
 		b.restart()
 		want("after a restart", b.run(5, second), second)
 
-		b.settings = objects.Settings{Unchecked: []string{"no response"}}
+		b.settings = objects.Settings{Unchecked: []objects.Unread{{About: objects.AboutAll, Text: "no response"}}}
 		want("a failed check", b.run(1, second), unknown)
 		if f := objects.FindingOf(b.watch.current().Findings, objects.SettingSoftDelete); f.State != objects.Harmful {
 			t.Errorf("a failed check has left %+v", f)
