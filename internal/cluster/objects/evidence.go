@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 )
@@ -72,11 +73,35 @@ type s3Expiration struct {
 
 // noteExpiration records the header of a response about an object. A rule may cover only some objects, so only the
 // same object can show that the rule is gone.
-func (s *S3) noteExpiration(name string, empty bool, header http.Header) {
-	if rule := header.Get("X-Amz-Expiration"); strings.Contains(rule, "expiry-date") {
-		s.expiration.Store(&s3Expiration{name: name, rule: rule, empty: empty})
+func (s *S3) noteExpiration(ctx context.Context, name string, empty bool, header http.Header) {
+	if rule := header.Get("X-Amz-Expiration"); s.announcesExpiry(rule) {
+		s.recordExpiration(ctx, &s3Expiration{name: name, rule: rule, empty: empty})
 	} else if last := s.expiration.Load(); last != nil && last.name == name {
 		s.expiration.CompareAndSwap(last, nil)
+	}
+}
+
+// announcesExpiry reports whether a value of x-amz-expiration means that the object will be deleted. Ceph also sends
+// the header for a rule that expires only old versions.
+func (s *S3) announcesExpiry(value string) bool {
+	_, id, named := strings.Cut(value, `rule-id="`)
+	harmless := s.versionRules.Load()
+	disproved := named && harmless != nil && slices.Contains(*harmless, strings.TrimSuffix(id, `"`))
+	return strings.Contains(value, "expiry-date") && !disproved
+}
+
+// recordExpiration records an announcement unless the rules disprove it. It reads them only for the first one. After
+// that, Settings keeps them current.
+func (s *S3) recordExpiration(ctx context.Context, e *s3Expiration) {
+	s.announcing.Lock()
+	defer s.announcing.Unlock()
+	if s.expiration.Load() == nil && s.announcesExpiry(e.rule) {
+		ctx, cancel := context.WithTimeout(ctx, SettingsWait)
+		defer cancel()
+		_, _ = s.readLifecycle(ctx) // After a failure, the announcement applies.
+	}
+	if s.announcesExpiry(e.rule) {
+		s.expiration.Store(e)
 	}
 }
 
@@ -116,7 +141,7 @@ func (s *S3) recheckExpiration(ctx context.Context) {
 	}
 	header, err := s.headerOf(ctx, last.name, last.empty)
 	if err == nil {
-		s.noteExpiration(last.name, last.empty, header)
+		s.noteExpiration(ctx, last.name, last.empty, header)
 		return
 	}
 	if !hasS3Code(err, "NoSuchKey") {
@@ -130,7 +155,7 @@ func (s *S3) recheckExpiration(ctx context.Context) {
 		if header, err = s.headerOf(ctx, o.Name, o.Size == 0); err != nil {
 			return
 		}
-		s.noteExpiration(o.Name, o.Size == 0, header)
+		s.noteExpiration(ctx, o.Name, o.Size == 0, header)
 	}
 	// If the neighbour expires too, its announcement has replaced last, and remains.
 	s.expiration.CompareAndSwap(last, nil)

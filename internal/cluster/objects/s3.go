@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -52,6 +53,9 @@ type S3 struct {
 	versionedWhenRead            atomic.Pointer[bool] // nil until the setting itself has been read
 	sawTiered                    atomic.Bool          // whether a listing has had an object in Intelligent-Tiering
 	archived                     archivedObject
+
+	versionRules atomic.Pointer[[]string] // see s3Lifecycle.versionRules; nil unless the last reading has succeeded
+	announcing   sync.Mutex               // makes concurrent uploads share one reading of the rules
 }
 
 // NewS3 returns the store at location. It reads the credentials, endpoint, region, CA bundle and addressing style from
@@ -237,7 +241,7 @@ func (s *S3) upload(ctx context.Context, name string, data []byte, header http.H
 	if len(bytes.TrimSpace(text)) > 0 {
 		return nil, s.serverError(resp.StatusCode, text)
 	}
-	s.noteExpiration(name, len(data) == 0, resp.Header)
+	s.noteExpiration(ctx, name, len(data) == 0, resp.Header)
 	s.noteVersion(resp.Header, true)
 	return resp.Header, nil
 }

@@ -2,7 +2,9 @@ package objects
 
 import (
 	"cmp"
+	"encoding/xml"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -41,11 +43,50 @@ func (f *s3Filter) selectsAll(prefix string) bool {
 type s3Rule struct {
 	s3Filter
 	ID             string
-	Days           int      `xml:"Expiration>Days"`
-	Date           string   `xml:"Expiration>Date"`
-	Classes        []string `xml:"Transition>StorageClass"`
-	NoncurrentDays uint16   `xml:"NoncurrentVersionExpiration>NoncurrentDays"`
-	VersionsSpared int      `xml:"NoncurrentVersionExpiration>NewerNoncurrentVersions"`
+	Expiration     s3RuleExpiration
+	Classes        []string   `xml:"Transition>StorageClass"`
+	NoncurrentDays uint16     `xml:"NoncurrentVersionExpiration>NoncurrentDays"`
+	VersionsSpared int        `xml:"NoncurrentVersionExpiration>NewerNoncurrentVersions"`
+	Others         []xml.Name `xml:",any"`
+}
+
+// s3RuleExpiration is the action of a rule on current objects and delete markers.
+type s3RuleExpiration struct {
+	Days   *int
+	Date   string
+	Others []xml.Name `xml:",any"`
+}
+
+// s3Lifecycle is the lifecycle configuration of a bucket.
+type s3Lifecycle struct {
+	XMLName xml.Name `xml:"LifecycleConfiguration"`
+	Rule    []s3Rule
+}
+
+// versionRules returns the ids of the rules that expire only old versions. It returns none if any rule may expire a
+// current object below prefix, because a response announces only one rule, which would hide that one.
+func (l *s3Lifecycle) versionRules(prefix string) (ids []string) {
+	for _, r := range l.Rule {
+		if !r.isUnderstood() || r.expiry(prefix) != "" {
+			return nil
+		}
+		if r.NoncurrentDays > 0 && r.Expiration.Days == nil && r.Expiration.Date == "" {
+			ids = append(ids, r.ID)
+		}
+	}
+	return ids
+}
+
+// isUnderstood reports whether the status and all actions of the rule have a known meaning.
+func (r *s3Rule) isUnderstood() bool {
+	harmless := []string{"ExpiredObjectDeleteMarker", "AbortIncompleteMultipartUpload", "NoncurrentVersionTransition"}
+	for _, element := range slices.Concat(r.Others, r.Expiration.Others) {
+		if !slices.Contains(harmless, element.Local) {
+			return false
+		}
+	}
+	validDays := r.Expiration.Days == nil || *r.Expiration.Days > 0
+	return validDays && (r.Status == "Enabled" || r.Status == "Disabled")
 }
 
 // expiry describes the rule if it deletes current objects below prefix, and returns "" otherwise.
@@ -53,10 +94,10 @@ func (r *s3Rule) expiry(prefix string) string {
 	switch {
 	case !r.selectsAny(prefix):
 		return ""
-	case r.Days > 0:
-		return fmt.Sprintf("the rule %q deletes objects after %d days", r.ID, r.Days)
-	case r.Date != "":
-		return fmt.Sprintf("the rule %q deletes objects from %.10s on", r.ID, r.Date)
+	case r.Expiration.Days != nil && *r.Expiration.Days > 0:
+		return fmt.Sprintf("the rule %q deletes objects after %d days", r.ID, *r.Expiration.Days)
+	case r.Expiration.Date != "":
+		return fmt.Sprintf("the rule %q deletes objects from %.10s on", r.ID, r.Expiration.Date)
 	}
 	return ""
 }

@@ -58,12 +58,19 @@ func (s *S3) readVersioning(ctx context.Context, out *Settings) {
 	}
 }
 
-func (s *S3) readRules(ctx context.Context, out *Settings) {
-	var lifecycle struct {
-		XMLName xml.Name `xml:"LifecycleConfiguration"`
-		Rule    []s3Rule
-	}
+// readLifecycle reads the rules, and updates s.versionRules.
+func (s *S3) readLifecycle(ctx context.Context) (lifecycle s3Lifecycle, err error) {
 	if err := s.setting(ctx, "lifecycle", &lifecycle); err != nil {
+		s.versionRules.Store(nil)
+		return s3Lifecycle{}, err
+	}
+	s.versionRules.Store(new(lifecycle.versionRules(s.prefix)))
+	return lifecycle, nil
+}
+
+func (s *S3) readRules(ctx context.Context, out *Settings) {
+	lifecycle, err := s.readLifecycle(ctx)
+	if err != nil {
 		if !hasS3Code(err, "NoSuchLifecycleConfiguration") {
 			out.addUnread(AboutLifecycle, "lifecycle rules: "+whyUnread(err, "s3:GetLifecycleConfiguration"))
 		}

@@ -59,3 +59,57 @@ func TestS3Settings(t *testing.T) {
 		}
 	}
 }
+
+// TestS3ExpiryOfOldVersions has a server that announces an expiry for every object, as Ceph does with a rule for old
+// versions.
+func TestS3ExpiryOfOldVersions(t *testing.T) {
+	const old = "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>"
+	const days, elsewhere = "<Expiration><Days>30</Days></Expiration>", "<Filter><Prefix>b/</Prefix></Filter>"
+	rule := func(id, rest string) string {
+		return "<Rule><ID>" + id + "</ID><Status>Enabled</Status>" + rest + "</Rule>"
+	}
+	manual := rule("ottla", "<Filter><Prefix>a/</Prefix></Filter>"+old+
+		"<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>")
+	for _, c := range []struct {
+		name, rules string
+		expires     bool
+	}{
+		{"the rule of the manual", manual, false},
+		{"an expiry of another prefix", manual + rule("x", elsewhere+days), false},
+		{"unreadable rules", "", true},
+		{"another id", rule("x", old), true},
+		{"a second rule that expires", manual + rule("x", days), true},
+		{"the named rule expires", rule("ottla", elsewhere+old+days), true},
+		{"an unknown action", manual + rule("x", "<Purge/>"), true},
+		{"an unknown period", rule("ottla", old+"<Expiration><Hours>1</Hours></Expiration>"), true},
+		{"zero days", manual + rule("x", "<Expiration><Days>0</Days></Expiration>"), true},
+		{"an unknown status", manual + "<Rule><Status>On</Status>" + days + "</Rule>", true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			responses := map[string]string{}
+			s := s3WithSettings(t, responses, map[string]string{
+				"x-amz-expiration": `expiry-date="Fri, 01 Jan 2100 00:00:00 GMT", rule-id="ottla"`,
+			})
+			setRules := func(rules string) {
+				clear(responses)
+				if rules != "" {
+					responses["lifecycle"] = "<LifecycleConfiguration>" + rules + "</LifecycleConfiguration>"
+				}
+			}
+			write := func(when string) {
+				if err := s.Put(t.Context(), "b/1", []byte("x")); err != nil || (s.expiry() != "") != c.expires {
+					t.Errorf("%s: the expiry is %q, %v", when, s.expiry(), err)
+				}
+			}
+			setRules(c.rules)
+			write("at first")
+			setRules(manual)
+			if got := FindingOf(s.Settings(t.Context()).Findings(), SettingExpiry); got.State != Fine {
+				t.Errorf("with the rule of the manual: %+v", got)
+			}
+			setRules(c.rules)
+			s.Settings(t.Context())
+			write("after a change of the rules")
+		})
+	}
+}
