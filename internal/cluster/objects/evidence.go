@@ -17,7 +17,7 @@ func SignsOf(bucket Inspector) (signs Signs) {
 	switch s := bucket.(type) {
 	case *S3:
 		signs.expires = s.expiration.Load() != nil
-		signs.versioned = s.sawVersion.Load()
+		signs.versioned = s.sawVersion.Load() || s.writtenWithID.Load() != nil
 		signs.archived = s.archived.name.Load() != nil
 	case *Azure:
 		last := s.versioned.Load()
@@ -105,31 +105,47 @@ func (s *S3) recordExpiration(ctx context.Context, e *s3Expiration) {
 	}
 }
 
-// noteVersion records the header of a response about an object. One version id settles the matter, because S3 can only
+// noteWrittenVersion records the header of the response to a write. Its version id proves nothing before a read has one
+// too, because R2 sends an id without keeping versions.
+func (s *S3) noteWrittenVersion(name string, header http.Header) {
+	if id := header.Get("X-Amz-Version-Id"); id != "" && id != "null" {
+		s.writtenWithID.Store(&name)
+	} else {
+		s.wroteUnversioned.Store(true)
+		s.sawNullVersion.CompareAndSwap(false, id == "null")
+	}
+}
+
+// noteReadVersion records the header of the response to a read. One version id settles the matter, because S3 can only
 // suspend versioning, which keeps the existing versions. A bucket with suspended versioning responds to a write
 // without an id, like one that never had it, and to a read with the id "null".
-func (s *S3) noteVersion(header http.Header, written bool) {
-	id := header.Get("X-Amz-Version-Id")
-	if id != "" && id != "null" {
-		s.sawVersion.Store(true)
-	}
-	if id == "null" {
+func (s *S3) noteReadVersion(name string, header http.Header) {
+	written := s.writtenWithID.Load()
+	switch id := header.Get("X-Amz-Version-Id"); {
+	case id == "null":
 		s.sawNullVersion.Store(true)
-	}
-	if written && (id == "" || id == "null") {
-		s.wroteUnversioned.Store(true)
+	case id != "":
+		s.sawVersion.Store(true)
+	case written != nil && *written == name: // Another object may be older than versioning.
+		s.readLackedID.Store(true)
 	}
 }
 
 // inferVersioning returns what responses have shown of versioning, after the setting failed to be read with err. They
 // never overrule an earlier reading of the setting.
-func (s *S3) inferVersioning(err error) (on, known bool) {
+func (s *S3) inferVersioning(ctx context.Context, err error) (on, known bool) {
+	off := s.wroteUnversioned.Load()
+	if written := s.writtenWithID.Load(); written != nil && !s.sawVersion.Load() {
+		_, _ = s.Get(ctx, *written, 0, 1) // for noteReadVersion; a failure adds no evidence
+		// If only some writes had an id, versioning has been switched, whatever the reads show.
+		off = s.readLackedID.Load() && !s.wroteUnversioned.Load()
+	}
 	on = s.sawVersion.Load()
 	if read := s.versionedWhenRead.Load(); read != nil && *read != on {
 		return false, false
 	}
 	maybeSuspended := s.sawNullVersion.Load() && !hasS3Code(err, "NotImplemented")
-	return on, on || (s.wroteUnversioned.Load() && !maybeSuspended)
+	return on, on || (off && !maybeSuspended)
 }
 
 // recheckExpiration requests the object whose expiry was announced last, or a neighbour if it has been deleted. A

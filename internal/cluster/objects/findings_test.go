@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -234,7 +235,11 @@ func TestS3VersioningFromResponses(t *testing.T) {
 		{name: "plain, read before", earlier: "<VersioningConfiguration/>", code: "SlowDown", want: Fine},
 		{name: "suspended", code: "AccessDenied", read: "null", want: Unchecked},
 		{name: "suspended, read before", earlier: suspended, code: "SlowDown", want: Unchecked},
-		{name: "ids without versions", earlier: "<VersioningConfiguration/>", code: "SlowDown", written: "1", want: Unchecked},
+		{name: "ids without versions", earlier: "<VersioningConfiguration/>", code: "SlowDown", written: "1", read: "1", want: Unchecked},
+		{name: "ids only after writes", code: "AccessDenied", written: "1", want: Fine},
+		{name: "ids only after writes, read before", earlier: "<VersioningConfiguration/>", code: "SlowDown", written: "1", want: Fine},
+		{name: "ids only after writes, but versions", earlier: suspended, code: "SlowDown", written: "1", want: Unchecked},
+		{name: "versioned", code: "AccessDenied", written: "1", read: "1", want: Harmful},
 		{name: "a server without versioning", code: "NotImplemented", written: "null", read: "null", want: Fine},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -265,6 +270,29 @@ func TestS3VersioningFromResponses(t *testing.T) {
 				t.Errorf("got %+v, %v, %v; want %s", got, putErr, getErr, c.want)
 			}
 		})
+	}
+}
+
+// TestS3VersionIDIsNotDismissed has reads without a version id that do not show that versioning is off.
+func TestS3VersionIDIsNotDismissed(t *testing.T) {
+	for _, switched := range []bool{false, true} {
+		header := map[string]string{}
+		s := s3WithSettings(t, nil, header)
+		earlier := s
+		if !switched {
+			earlier = mustS3(t, "s3://orders/a")
+		}
+		err := earlier.Put(t.Context(), "old", []byte("x"))
+		header["x-amz-version-id"] = "1"
+		err = errors.Join(err, s.Put(t.Context(), "new", []byte("x")))
+		clear(header)
+		if !switched { // Only the object from before versioning can be read.
+			err = errors.Join(err, s.Delete(t.Context(), []string{"new"}))
+		}
+		_, getErr := s.Get(t.Context(), "old", 0, 1)
+		if got := s.Settings(t.Context()).assessVersioning(); err != nil || getErr != nil || got.State != Unchecked {
+			t.Errorf("switched=%t: got %+v, %v, %v", switched, got, err, getErr)
+		}
 	}
 }
 

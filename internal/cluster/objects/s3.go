@@ -50,8 +50,10 @@ type S3 struct {
 	expiration                   atomic.Pointer[s3Expiration]
 	sawVersion, wroteUnversioned atomic.Bool
 	sawNullVersion               atomic.Bool
-	versionedWhenRead            atomic.Pointer[bool] // nil until the setting itself has been read
-	sawTiered                    atomic.Bool          // whether a listing has had an object in Intelligent-Tiering
+	writtenWithID                atomic.Pointer[string] // the last object whose write returned a version id
+	readLackedID                 atomic.Bool            // whether a read of such an object has returned none
+	versionedWhenRead            atomic.Pointer[bool]   // nil until the setting itself has been read
+	sawTiered                    atomic.Bool            // whether a listing has had an object in Intelligent-Tiering
 	archived                     archivedObject
 
 	versionRules atomic.Pointer[[]string] // see s3Lifecycle.versionRules; nil unless the last reading has succeeded
@@ -242,7 +244,7 @@ func (s *S3) upload(ctx context.Context, name string, data []byte, header http.H
 		return nil, s.serverError(resp.StatusCode, text)
 	}
 	s.noteExpiration(ctx, name, len(data) == 0, resp.Header)
-	s.noteVersion(resp.Header, true)
+	s.noteWrittenVersion(name, resp.Header)
 	return resp.Header, nil
 }
 
@@ -265,7 +267,7 @@ func (s *S3) Get(ctx context.Context, name string, off, n int64) ([]byte, error)
 		return nil, err
 	}
 	defer resp.Body.Close()
-	s.noteVersion(resp.Header, false)
+	s.noteReadVersion(name, resp.Header)
 	data, err := s.readObject(ctx, resp, name, off, n)
 	if n >= 0 {
 		data = data[:min(n, int64(len(data)))]

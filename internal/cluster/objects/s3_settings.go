@@ -44,7 +44,7 @@ func (s *S3) readVersioning(ctx context.Context, out *Settings) {
 	}
 	err := s.setting(ctx, "versioning", &versioning)
 	if err != nil {
-		on, known := s.inferVersioning(err)
+		on, known := s.inferVersioning(ctx, err)
 		out.Versioning = on
 		if !known {
 			out.addUnread(AboutVersioning, "versioning: "+whyUnread(err, "s3:GetBucketVersioning"))
