@@ -225,8 +225,17 @@ func (d *Dir) inObjectOrder(dir string, names []string) []string {
 // that are recent, and it may be the last start for a long time.
 func (d *Dir) Delete(_ context.Context, names []string) error {
 	failed := d.removeLeftovers()
+	dirs := []string{d.path} // It had the temporary names, under which the data could return too.
 	for _, name := range names {
 		if err := d.fs.Remove(d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			failed = errors.Join(failed, err)
+		}
+		// Sync even if the object was missing. An earlier attempt may have removed it, and failed to sync.
+		dirs = append(dirs, filepath.Dir(d.file(name)))
+	}
+	slices.Sort(dirs)
+	for _, dir := range slices.Compact(dirs) {
+		if err := d.fs.SyncDir(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			failed = errors.Join(failed, err)
 		}
 	}

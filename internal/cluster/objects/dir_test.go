@@ -97,3 +97,25 @@ func TestDirIsGone(t *testing.T) {
 		}
 	}
 }
+
+func TestDirDeletionSurvivesPowerLoss(t *testing.T) {
+	mem := disk.NewMem()
+	s, err := NewDir(mem, "/a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := []string{"top", "log/1", "v/1/data/1"}
+	for _, name := range append(names, "log/kept") {
+		err = errors.Join(err, s.Create(t.Context(), name, []byte("x")))
+	}
+	// An earlier attempt has removed one object without a sync.
+	if err := errors.Join(err, mem.Remove("/a/log/1"), s.Delete(t.Context(), append(names, "never/1"))); err != nil {
+		t.Fatal(err)
+	}
+	if s, err = NewDir(mem.CrashClone(0, 1), "/a"); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := s.List(t.Context(), "", "", 10); err != nil || len(left) != 1 || left[0].Name != "log/kept" {
+		t.Errorf("after the power loss: %v, %v", left, err)
+	}
+}
