@@ -16,9 +16,23 @@ import (
 
 // This file has the faults that leave a broker half alive, or different from the others.
 
+// The documented times of a recovery; see "Unfit brokers" in docs/reference/cluster.md, and "Assigning volumes" in
+// docs/reference/limits.md.
 const (
-	// recoveryMax is how soon after such a fault all partitions must take records, and all volumes must have moved.
-	recoveryMax = 30 * time.Second
+	unfitAfter        = 5 * time.Second
+	heartbeatInterval = 3 * time.Second  // of package member; the other brokers then know the flaw
+	smallProof        = 6 * time.Second  // that another broker can create an object below 256 KiB
+	largeProof        = 14 * time.Second // the same for a larger object
+	requestsWait      = 2 * time.Second  // for running requests, before a move
+)
+
+const (
+	// recoveryMax is how soon after such a fault all partitions must take records, and all volumes must have moved. The
+	// loads commit only short records, but a bundle or a checkpoint may need the large proof. These faults let no
+	// upload hang, so its timeout is not included. The test's last request to the former owner may take probeMax.
+	recoveryMax = unfitAfter + heartbeatInterval + largeProof + requestsWait + probeMax
+	// nextProofMax is added for each further volume of an owner that cannot commit, because the proof starts again.
+	nextProofMax = heartbeatInterval + smallProof
 	// steadyTime is how long no volume may move after that.
 	steadyTime = 10 * time.Second
 
@@ -27,21 +41,26 @@ const (
 
 // endure checks the cluster during a fault that has just started, and returns the outage. If unfit is set, the victim
 // must lose its volumes.
-func (c *cluster) endure(unfit bool) (outage time.Duration, err error) {
+func (c *cluster) endure(unfit bool) (time.Duration, error) {
+	return c.endureWithin(recoveryMax, unfit)
+}
+
+// endureWithin is like endure, with another limit for the recovery.
+func (c *cluster) endureWithin(limit time.Duration, unfit bool) (outage time.Duration, err error) {
 	began := time.Now()
 	if outage, err = c.outage(began); err != nil {
 		return 0, err
 	}
-	if outage > recoveryMax {
-		return 0, fmt.Errorf("clients could write only after %.1f s", outage.Seconds())
+	if outage > limit {
+		return 0, fmt.Errorf("clients could write only after %.1f s; the limit is %v", outage.Seconds(), limit)
 	}
-	timing.Sleep(context.Background(), recoveryMax-outage)
+	timing.Sleep(context.Background(), limit-outage)
 	before, err := c.witnessView()
 	if err != nil {
 		return 0, err
 	}
 	if slices.Contains(before.leaders, noBroker) || (unfit && slices.Contains(before.leaders, c.victim)) {
-		return 0, fmt.Errorf("after %v, the leaders are %s", recoveryMax, digits(before.leaders))
+		return 0, fmt.Errorf("after %v, the leaders are %s", limit, digits(before.leaders))
 	}
 	if err := c.awaitWrites(); err != nil {
 		return 0, err
@@ -49,7 +68,7 @@ func (c *cluster) endure(unfit bool) (outage time.Duration, err error) {
 	timing.Sleep(context.Background(), steadyTime)
 	after, err := c.witnessView()
 	if err == nil && (!slices.Equal(before.leaders, after.leaders) || !slices.Equal(before.epochs, after.epochs)) {
-		err = fmt.Errorf("volumes still move after %v: %+v, then %+v", recoveryMax, before, after)
+		err = fmt.Errorf("volumes still move after %v: %+v, then %+v", limit, before, after)
 	}
 	return outage, err
 }

@@ -101,7 +101,11 @@ func (c *cluster) failCreates() (time.Duration, error) {
 		return (r.Method == http.MethodPut && r.Header.Get("If-None-Match") != "") ||
 			r.URL.Query().Has("ifGenerationMatch")
 	}}
-	return c.whileRefusing(creates, c.victimLink(), func() (time.Duration, error) { return c.endure(true) })
+	furtherVolumes := (c.volumes - 1) / len(c.Brokers)
+	limit := recoveryMax + time.Duration(furtherVolumes)*nextProofMax
+	return c.whileRefusing(creates, c.victimLink(), func() (time.Duration, error) {
+		return c.endureWithin(limit, true)
+	})
 }
 
 // hideDrainMarker keeps a drained broker from reading its marker.
