@@ -20,7 +20,7 @@ const (
 	idleConnsMax = 512
 	// idleMax is how long an idle connection is kept.
 	idleMax = time.Minute
-	// unconfirmedMax is how long a pool is used if its broker does not send addressHeader, as those before 0.9 do not.
+	// unconfirmedMax is how long a connection is reused if one side is older than 0.9, and so lacks addressHeader.
 	unconfirmedMax = 5 * time.Second
 )
 
@@ -128,6 +128,7 @@ func post(ctx context.Context, pool *pool, name string, request []byte, bytesMax
 	if err != nil {
 		return reply{}, err
 	}
+	req.Header.Set(checksHeader, "1")
 	resp, err := pool.RoundTrip(req)
 	if err != nil {
 		return reply{}, err

@@ -230,8 +230,6 @@ func TestUnknownCallAtWrongBroker(t *testing.T) {
 	if !IsUnknownCall(err) || !strings.Contains(err.Error(), "leads to the broker other:9093") {
 		t.Error(err)
 	}
-	// An older caller would keep its connection. sendRaw fails unless the broker closes it.
-	sendRaw(t, p, rawConfig(testSecret), strings.Replace(rawEcho, "Connection: close\r\n", "", 1))
 }
 
 func TestSilentHandshake(t *testing.T) {

@@ -1,10 +1,12 @@
 package peers
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -21,6 +23,12 @@ const (
 // addressHeader is the header of a response that has the advertised address of the responding broker.
 const addressHeader = "Ottla-Address"
 
+// checksHeader is the header of a request whose caller checks addressHeader.
+const checksHeader = "Ottla-Checks-Address"
+
+// acceptedKey is the context key of the time at which a connection was accepted.
+type acceptedKey struct{}
+
 // headerBytesMax limits the HTTP header of a request or response.
 const headerBytesMax = 4 << 10
 
@@ -33,6 +41,9 @@ func (p *Port) serveCalls() {
 		ReadTimeout:    2 * idleMax,
 		IdleTimeout:    2 * idleMax,
 		MaxHeaderBytes: headerBytesMax,
+		ConnContext: func(ctx context.Context, _ net.Conn) context.Context {
+			return context.WithValue(ctx, acceptedKey{}, time.Now())
+		},
 	}
 	_ = s.Serve(p.calls) // fails only when the port is closed
 }
@@ -52,11 +63,12 @@ func (p *Port) serveCall(w http.ResponseWriter, r *http.Request) {
 	if address := p.advertised.Load(); address != nil {
 		w.Header().Set(addressHeader, *address)
 	}
-	h, done, err := p.mux.admit(strings.TrimPrefix(r.URL.Path, "/"), r.ContentLength)
-	if IsUnknownCall(err) {
-		// The caller may have meant the controller. Before 0.9, only a closed connection makes it resolve a name again.
+	accepted, _ := r.Context().Value(acceptedKey{}).(time.Time)
+	if r.Header.Get(checksHeader) == "" && time.Since(accepted) >= unconfirmedMax {
+		// The caller may have meant another broker. Before 0.9, only a closed connection makes it resolve a name again.
 		w.Header().Set("Connection", "close")
 	}
+	h, done, err := p.mux.admit(strings.TrimPrefix(r.URL.Path, "/"), r.ContentLength)
 	if err != nil {
 		// Closing with unread data would reset the connection, and the caller would not learn that it may retry.
 		_ = control.SetReadDeadline(time.Now().Add(helloMax))
