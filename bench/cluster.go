@@ -149,7 +149,7 @@ func (s *system) measure(ctx context.Context, o options) error {
 	case onKafka:
 		return o.withRig(ctx, func(ctx context.Context, r *rig) error {
 			s.rig = r
-			err := s.startKafka(ctx)
+			err := s.startKafka(ctx, bed.KafkaJVM())
 			if err == nil {
 				err = s.measureRows(ctx)
 			}
@@ -167,15 +167,15 @@ func (s *system) measure(ctx context.Context, o options) error {
 	})
 }
 
-func (s *system) startKafka(ctx context.Context) error {
+func (s *system) startKafka(ctx context.Context, jvm []string, settings ...string) error {
 	controller := ""
 	for id := 1; id <= clusterBrokers; id++ {
 		o := harness.KafkaOptions{
 			ID:         id,
 			Dir:        filepath.Join(s.dir, fmt.Sprint("kafka", id)),
 			Controller: controller,
-			Settings:   append(slices.Clone(replicated), joinAtOnce),
-			JVM:        bed.KafkaJVM(),
+			Settings:   slices.Concat(replicated, []string{joinAtOnce}, settings),
+			JVM:        jvm,
 		}
 		if s.delay > 0 {
 			if err := s.delayReplication(&o); err != nil {

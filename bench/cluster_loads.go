@@ -71,8 +71,12 @@ func clusterRows() (names []string) {
 	return names
 }
 
-// installClients returns the class path of Producer.java.
+// clientPython has confluent-kafka, once installClients has run.
+const clientPython = "test/compat/.cache/confluent-kafka/bin/python"
+
+// installClients returns the class path of the Java clients.
 func installClients(ctx context.Context) (string, error) {
+	const sources = "bench/clients/"
 	const classes = "test/compat/.cache/bench-cluster"
 	jars, err := harness.KafkaClassPath(ctx, harness.KafkaVersion)
 	if err != nil {
@@ -80,7 +84,7 @@ func installClients(ctx context.Context) (string, error) {
 	}
 	for _, args := range [][]string{
 		{"bash", "test/compat/clients/python/confluent-kafka/install.sh"},
-		{"javac", "-proc:none", "-cp", jars, "-d", classes, "bench/clients/Producer.java"},
+		{"javac", "-proc:none", "-cp", jars, "-d", classes, sources + "Producer.java", sources + "Failover.java"},
 	} {
 		if out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
 			return "", fmt.Errorf("failed to install the clients: %w\n%s", err, out)
@@ -95,7 +99,7 @@ func (s *system) client(l clusterLoad) *exec.Cmd {
 		args := []string{"-cp", s.classPath, "Producer", seeds, l.name}
 		return exec.Command("java", append(args, strings.Fields(l.settings)...)...)
 	}
-	return exec.Command("test/compat/.cache/confluent-kafka/bin/python", "bench/clients/client.py",
+	return exec.Command(clientPython, "bench/clients/client.py",
 		l.operation, seeds, l.name, strconv.Itoa(l.partitions))
 }
 
@@ -115,16 +119,21 @@ func (s *system) measureRows(ctx context.Context) (failed error) {
 	return failed
 }
 
+func (s *system) createTopic(ctx context.Context, name string, partitions int) error {
+	return withAdmin(s.addresses, func(admin *kadm.Client) error {
+		config := map[string]*string{"min.insync.replicas": new("2")}
+		if _, err := admin.CreateTopic(ctx, int32(partitions), clusterBrokers, config, name); err != nil {
+			return fmt.Errorf("failed to create the topic: %w", err)
+		}
+		return nil
+	})
+}
+
 // measureRow runs a load on a new topic, and deletes the topic.
 func (s *system) measureRow(ctx context.Context, l clusterLoad) (r tally, err error) {
 	syscall.Sync() // The previous row's data would otherwise delay this one's fsyncs.
-	err = withAdmin(s.addresses, func(admin *kadm.Client) error {
-		config := map[string]*string{"min.insync.replicas": new("2")}
-		_, err := admin.CreateTopic(ctx, int32(l.partitions), 3, config, l.name)
-		return err
-	})
-	if err != nil {
-		return r, fmt.Errorf("failed to create the topic: %w", err)
+	if err := s.createTopic(ctx, l.name, l.partitions); err != nil {
+		return r, err
 	}
 	checkTails, err := s.watchTails(ctx)
 	if err != nil {

@@ -18,6 +18,7 @@ const usage = `Compares Ottla with Apache Kafka, and checks the limits of a clus
   go run ./bench                                       the published rows of one broker, for the manual: 25 minutes
   go run ./bench --sections cluster --save             the published rows of a cluster, for the manual: 20 minutes
   go run ./bench --sections quiet --save               the published rows of quiet clients, for the manual: 13 minutes
+  go run ./bench --sections failover --save            the pauses when a broker fails, for the manual: 5 minutes
   go run ./bench --sections rest                       the other rows of one broker but 100m, in two rounds: an hour
   go run ./bench --sections cluster                    default clients on three brokers: 10 to 30 minutes
   go run ./bench --sections cluster --delay 1ms        the same between zones, in a separate table
@@ -86,7 +87,7 @@ func (o *options) defineRun(f *flag.FlagSet) {
 	f.BoolVar(&o.publish, "save", false, "measure the published rows of the sections that --sections selects, and replace their tables in the manual")
 	f.StringVar(&o.earlier, "results", "", "cluster: add the results to this JSON `file`, and show all that it holds on the page")
 	f.BoolVar(&o.render, "render", false, "only regenerate the page, from all stored results or from the files given as arguments")
-	f.IntVar(&o.rounds, "rounds", 0, "the number of measured rounds (default 5 for the manual, 3 for quiet, 1 for cluster, otherwise 2)")
+	f.IntVar(&o.rounds, "rounds", 0, "the number of measured rounds (default 5 for the manual, 3 for quiet, 1 for cluster and failover, otherwise 2)")
 	f.BoolVar(&o.quick, "quick", false, "run one round, with small loads on one broker; its numbers are meaningless")
 	f.BoolVar(&o.untimed, "untimed", false, "check only counts, and no ratios of times, for a machine that is not idle")
 	f.DurationVar(&o.timeout, "timeout", 30*time.Minute,
@@ -97,13 +98,13 @@ func (o *options) defineRun(f *flag.FlagSet) {
 func (o *options) defineServers(f *flag.FlagSet) {
 	o.delays = delayed.S3()
 	f.StringVar(&o.ottla, "ottla", "", "the broker's `binary` (default bin/ottla for reach, otherwise a new build)")
-	f.StringVar(&o.before, "before", "", "another `binary` of Ottla to compare with; in cluster, it runs on a bucket alone; in metrics, it replaces version 0.6")
-	f.Func("set", "cluster, reach: a setting of Ottla's brokers, as `KEY=VALUE`; may be repeated",
+	f.StringVar(&o.before, "before", "", "another `binary` of Ottla to compare with; in cluster and failover, it runs on a bucket alone; in metrics, it replaces version 0.6")
+	f.Func("set", "cluster, failover, reach: a setting of Ottla's brokers, as `KEY=VALUE`; may be repeated",
 		func(s string) error {
 			o.settings = append(o.settings, s)
 			return nil
 		})
-	f.StringVar(&o.systems, "systems", allSystems, "cluster: the comma-separated `systems` to measure")
+	f.StringVar(&o.systems, "systems", allSystems, "cluster, failover: the comma-separated `systems` to measure; failover omits postgres")
 	f.DurationVar(&o.delay, "delay", 0, "cluster: the delay in each direction between brokers and database, primary and standby, and Kafka's leaders and followers")
 	f.StringVar(&o.storeKind, "store", "delayed", "reach: delayed, or s3 for versitygw, which counts no requests")
 	f.StringVar(&o.log, "log", "", "reach: postgres keeps the log in PostgreSQL, with a synchronous standby")
@@ -156,6 +157,8 @@ func (o *options) validate() error {
 		return errors.New("--save stores one run of the work tree, so it excludes --ottla and --results")
 	case o.publish && !o.publishable():
 		return errors.New("--save replaces whole tables of the manual, so it needs published sections, with all their rows and systems, and no --delay or --scale")
+	case listed(o.names, failoverSection) && o.systems == onPostgres:
+		return errors.New("the section failover measures the systems bucket, before and kafka, but not postgres")
 	case o.before == "" && listed(o.systems, onBefore):
 		return errors.New("the system before needs --before")
 	}

@@ -3,7 +3,7 @@
 // sections.go has the table of all sections, and flags.go the command line. There are three kinds of section:
 //
 //   - Most are rows of loads, which one loop (run.go) puts on single brokers in turn.
-//   - The section cluster (cluster.go) puts default clients on three brokers.
+//   - The sections cluster (cluster.go) and failover (failover.go) put default clients on three brokers.
 //   - The sections of reach (reach.go) check the limits of brokers on a store.
 //
 // The last two start their servers in a rig (rig.go). The first two leave their results in a JSON file below
@@ -225,6 +225,8 @@ func (b *bench) plan(all []section, args []string) (wanted []section, err error)
 		names = cmp.Or(b.names, firstSection+","+onDiskSection)
 	case names == quietSection:
 		rounds = quietRounds
+	case names == failoverSection:
+		rounds = 1
 	case names == publishedRows || b.publish:
 		rounds = publishedRounds
 	case names == results.ClusterSection:

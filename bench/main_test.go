@@ -21,7 +21,7 @@ func TestChoose(t *testing.T) {
 	reach := len(b.reachSections())
 	for names, want := range map[string]int{
 		firstSection: 1, "latency,groups": 2, hundredMillion: 1, results.ClusterSection: 1, reachSections: reach,
-		otherRows: len(all) - reach - 5, // without 100m, and bulk, deadly, quiet and cluster, which are published whole
+		otherRows: len(all) - reach - 6, // without 100m, and the five sections that are published whole
 	} {
 		if got, err := choose(all, names); err != nil || len(got) != want {
 			t.Errorf("%s: %d sections, %v, want %d", names, len(got), err, want)
@@ -34,33 +34,35 @@ func TestChoose(t *testing.T) {
 
 func TestPlan(t *testing.T) {
 	for line, want := range map[string]string{ // An empty want is an error.
-		"":                                    "first on-disk bulk lean latency storm remembered deadly",
-		"--profile KiB":                       "first",
-		"--sections on-disk --profile KiB":    "on-disk",
-		"--profile nothing":                   "",
-		"--sections nothing --profile KiB":    "",
-		"--sections latency":                  "latency",
-		"--sections reach latency":            "latency/store",
-		"--sections reach -mib 9 cache idle":  "cache/few cache/many idle",
-		"takeover/small":                      "takeover/small",
-		"idle -mib 9":                         "",
-		"first":                               "",
-		"-store s3 throughput":                "throughput",
-		"-store s3 upload":                    "",
-		"--sections cluster -rows send -save": "",
-		"--sections cluster -save":            "cluster",
-		"--sections groups -save":             "",
-		"--sections cluster -rows nothing":    "",
-		"--sections cluster -systems before":  "",
-		"--sections cluster -delay 1ms":       "cluster",
-		"--sections cluster -delay -1ms":      "",
-		"-delay 1ms steady":                   "",
-		"--sections quiet -save":              "quiet",
-		"--sections quiet -save -scale 20":    "",
-		"--sections quiet -scale 0":           "",
-		"--sections quiet -profile ,000":      "quiet",
-		"-only members quiet":                 "quiet/single quiet/cluster",
-		"--sections cluster idle":             "",
+		"":                                     "first on-disk bulk lean latency storm remembered deadly",
+		"--profile KiB":                        "first",
+		"--sections on-disk --profile KiB":     "on-disk",
+		"--profile nothing":                    "",
+		"--sections nothing --profile KiB":     "",
+		"--sections latency":                   "latency",
+		"--sections reach latency":             "latency/store",
+		"--sections reach -mib 9 cache idle":   "cache/few cache/many idle",
+		"takeover/small":                       "takeover/small",
+		"idle -mib 9":                          "",
+		"first":                                "",
+		"-store s3 throughput":                 "throughput",
+		"-store s3 upload":                     "",
+		"--sections cluster -rows send -save":  "",
+		"--sections cluster -save":             "cluster",
+		"--sections failover -save":            "failover",
+		"-sections failover -systems postgres": "",
+		"--sections groups -save":              "",
+		"--sections cluster -rows nothing":     "",
+		"--sections cluster -systems before":   "",
+		"--sections cluster -delay 1ms":        "cluster",
+		"--sections cluster -delay -1ms":       "",
+		"-delay 1ms steady":                    "",
+		"--sections quiet -save":               "quiet",
+		"--sections quiet -save -scale 20":     "",
+		"--sections quiet -scale 0":            "",
+		"--sections quiet -profile ,000":       "quiet",
+		"-only members quiet":                  "quiet/single quiet/cluster",
+		"--sections cluster idle":              "",
 	} {
 		t.Run(line, func(t *testing.T) {
 			b := &bench{}
@@ -187,6 +189,9 @@ func TestPublishedRowsExist(t *testing.T) {
 	}
 	for _, l := range clusterLoads {
 		rows[results.ClusterSection] = append(rows[results.ClusterSection], l.title)
+	}
+	for _, f := range brokerFailures {
+		rows[failoverSection] = append(rows[failoverSection], f.title)
 	}
 	for section, names := range published {
 		if rows[section] == nil || slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(rows[section], name) }) {

@@ -79,7 +79,7 @@ func (b *bench) sections() []section {
 		[]section{b.quietClientsSection()},
 		b.migrateSections(),
 		b.memorySections(),
-		[]section{b.clusterSection()},
+		[]section{b.clusterSection(), {Section: failoverTable, own: b.compareFailovers}},
 		b.reachSections(),
 	)
 }

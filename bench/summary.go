@@ -19,7 +19,7 @@ const (
 const publishedRounds, otherRounds = 5, 2
 
 // published lists the rows of the manual by section. Nil stands for all rows. A default run measures exactly these,
-// except for the sections quiet and cluster, which have their own commands.
+// except for the sections quiet, cluster and failover, which have their own commands.
 var published = map[string][]string{
 	firstSection:           {"Transactions of 10 producers", "Single-use producers"},
 	onDiskSection:          {"1 KiB, librdkafka"},
@@ -31,6 +31,7 @@ var published = map[string][]string{
 	"deadly":               nil,
 	quietSection:           nil,
 	results.ClusterSection: nil,
+	failoverSection:        nil,
 }
 
 // The titles of some rows.
