@@ -43,7 +43,7 @@ import (
 // The first batch of a transaction on a partition asks the coordinator of transactions (transactions.go); the others cost nothing
 // more than plain ones. A transactional batch without the id is TRANSACTIONAL_ID_AUTHORIZATION_FAILED, as in
 // Kafka, here for its partition alone; plain batches may come with an id. KIP-951's current leader is named only with
-// NOT_LEADER_OR_FOLLOWER.
+// NOT_LEADER_OR_FOLLOWER, and in a prompt (refresh.go).
 //
 // If a front cannot determine whether a partition exists, it closes the connection. After an error code, the producer's
 // next batch might be accepted without this one.
@@ -105,6 +105,7 @@ func (b *Broker) handleProduce(ctx context.Context, r *wire.Request) wire.Reply 
 		}
 		return b.produceNoAnswer(r, reply)
 	}
+	reply.promptRefresh(req, now)
 	return reply
 }
 
@@ -200,6 +201,7 @@ func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceR
 	out.ticket, out.stored, out.waits = a.Ticket, true, how.AcksAll
 	if b.o.Cluster != nil {
 		frontSessionOf(r.Session).pipeline.last = a.Ticket
+		out.leaderEpoch = p.LeaderEpoch()
 	}
 	// A transactional producer may write to a partition for the first time at any epoch.
 	early := a.Seen.Born || sourcestore.IsEarly(h.ProducerEpoch, h.BaseSequence)
@@ -276,6 +278,7 @@ func (b *Broker) produceFailed(load *loadBound, session *wire.Session, p *partit
 // produced is the outcome for one partition.
 type produced struct {
 	index                               int32
+	leaderEpoch                         int32 // set by a front after an append
 	code                                int16
 	stored                              bool        // the response acknowledges the batch
 	waits                               bool        // for the ticket
@@ -331,6 +334,7 @@ type produceReply struct {
 	throttle int32 // milliseconds
 	received time.Time
 	hold     time.Duration // from then on, by the quota on new producers
+	silent   []silentOwner // see promptRefresh
 }
 
 func newProduceReply(b *Broker, r *wire.Request, req *kmsg.ProduceRequest) *produceReply {
@@ -439,6 +443,7 @@ func (p *produceReply) IsFlexible() bool { return p.version >= 9 }
 // AppendTo implements wire.Response.
 func (p *produceReply) AppendTo(dst []byte) []byte {
 	e := encoder{b: dst, flexible: p.IsFlexible()}
+	e.leaders = p.b.closedEndpoints(p.session, p.silent) // A broker may have returned while the response waited.
 	e.arrayLen(len(p.topics))
 	parts := p.parts
 	for i := range p.topics {
@@ -484,6 +489,11 @@ func (p *produceReply) appendPart(e *encoder, part *produced) {
 	if p.version >= produceLeaderMin && part.code == codeNotLeaderOrFollower && part.leader != nil {
 		e.uvarint(1)
 		e.leaderTag(0, part.leader)
+		return
+	}
+	if part.code == codeNone && p.silent != nil {
+		e.uvarint(1)
+		e.leaderTag(0, p.b.hintHere(p.session, part.leaderEpoch))
 		return
 	}
 	e.noTags()

@@ -138,6 +138,7 @@ func (b *Broker) handleFetch(_ context.Context, r *wire.Request) wire.Reply {
 		replica = req.ReplicaState.ID
 	}
 	f.resolve(r, replica)
+	f.promptRefresh(req, now)
 	return f
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ottla/internal/base/iolock"
@@ -115,6 +116,8 @@ type Broker struct {
 	quotaChange   iolock.Mutex // held by alterQuotas
 
 	misrouted sync.Map // a set of *wire.Session; see closeMisrouted
+
+	silentOwners atomic.Pointer[[]silentOwner] // the latest first; see NoteSilentOwner
 }
 
 // New returns a broker. It starts nothing.

@@ -46,12 +46,13 @@ type frontSession struct {
 	deferred atomic.Int32
 	missed   map[firstBatch]struct{} // see overtakes
 	pipeline producePipeline
+	informed time.Time // of the first request, or of the last prompt; see takePrompt
 }
 
 func frontSessionOf(s *wire.Session) *frontSession {
 	f, _ := s.State.(*frontSession)
 	if f == nil {
-		f = &frontSession{}
+		f = &frontSession{informed: time.Now()}
 		s.State = f
 	}
 	return f
