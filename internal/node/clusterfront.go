@@ -72,10 +72,18 @@ func (c *clusterFront) bindListeners() (err error) {
 }
 
 func (c *clusterFront) Run(ctx context.Context) {
-	var announcing sync.WaitGroup
-	defer announcing.Wait()
-	announcing.Go(func() { c.announceRunning(ctx) })
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	tasks.Go(func() { c.announceRunning(ctx) })
+	if c.config.Bool("store.takeover.prompt.clients") {
+		tasks.Go(func() { c.cluster.WatchSilentOwners(ctx, c.noteSilentOwner) })
+	}
 	c.sources.sendLoop(ctx)
+}
+
+func (c *clusterFront) noteSilentOwner(id int32) {
+	c.logger.Info("a replaced broker does not respond; prompting clients to refresh their metadata", "broker", id)
+	c.broker.NoteSilentOwner(id)
 }
 
 func (c *clusterFront) Close(ctx context.Context) {

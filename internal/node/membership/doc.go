@@ -16,7 +16,7 @@
 // # Files
 //
 //   - Joining: process.go, settings.go, startup.go, startupaddress.go, copiedstore.go.
-//   - Following the controller: level2.go, cluster.go, listeners.go, route.go.
+//   - Following the controller: level2.go, cluster.go, listeners.go, route.go, silentowners.go.
 //   - Serving, splitting and handing over volumes: volumeset.go, ownership.go, handover.go.
 //   - Being the controller: controller.go, racks.go.
 //   - Brokers with other settings or versions: agreement.go, roster.go, catalogformat.go.

@@ -13,6 +13,7 @@ store.balance.delay.ms: {min: "0", max: "2147483647"}
 store.startup.wait: {choices: "true,false"}
 store.startup.listener: {}
 store.shutdown.linger.ms: {min: "0", max: "60000"}
+store.takeover.prompt.clients: {choices: "true,false"}
 store.volumes: {min: "1", max: "256"}
 store.cache.bytes: {min: "67108864", max: "9223372036854775807"}
 store.delete.delay.ms: {min: "0", max: "31536000000"}
