@@ -226,13 +226,14 @@ cluster-short: ## The contract test on S3, a cluster under faults and the race d
 	$(MAKE) cluster-race
 	$(MAKE) performance PERFORMANCE=idle
 
-cluster-long: ## cluster on three kinds of store and with all faults, and the loss of a preferred rack
+cluster-long: ## cluster on three kinds of store and with all faults, the loss of a preferred rack, and a frozen broker
 	@# Transactions outlive a takeover with this timeout, so an error that ends a producer is wrong even then.
 	$(MAKE) cluster STORE=dir CLUSTERTIME=$(call soak,120) CLUSTER="-transaction-timeout 20s $(SEED_FLAG)"
 	@# A soak has time for only some of the faults. With -fault all, it continues until each has been injected.
 	$(MAKE) cluster STORE=s3 CLUSTERTIME=$(call soak,120) CLUSTER="-fault all $(SEED_FLAG)"
 	$(MAKE) cluster STORE=delayed CLUSTERTIME=$(call soak,60) GROW= CLUSTER="$(SEED_FLAG)"
 	$(GO) run ./test/cluster/racks
+	$(GO) run ./test/cluster/frozen
 
 stores: build ## The contract test, the probe, an import and the cost of a commit on emulators of Google and Azure
 	for store in gcs azure; do \
