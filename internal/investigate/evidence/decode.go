@@ -70,7 +70,7 @@ func (d *decoder) fields(s *Scan) map[string]func() error {
 	}
 	return map[string]func() error{
 		"schema": d.one(&s.Schema), "tool": d.one(&s.Tool), "started": d.one(&s.Started), "ended": d.one(&s.Ended), "interrupted": d.one(&s.Interrupted),
-		"remains": d.one(&s.Remains), "used_once": d.one(&s.UsedOnce),
+		"remains": d.one(&s.Remains), "killed": d.one(&s.Killed), "used_once": d.one(&s.UsedOnce),
 		"given": d.one(&s.Given), "cluster": d.one(&s.Cluster), "partitions_left_out": d.one(&s.PartitionsLeftOut), "budget": d.one(&s.Budget),
 		"transactions": d.one(&s.Transactions), "acls": d.one(&s.ACLs), "groups": d.one(&s.Groups),
 
