@@ -491,9 +491,10 @@ func (p *produceReply) appendPart(e *encoder, part *produced) {
 		e.leaderTag(0, part.leader)
 		return
 	}
-	if part.code == codeNone && p.silent != nil {
+	if part.code == codeNone && p.silent != nil && len(e.leaders) > 0 {
+		// Behind a proxy, this broker's own address would look new, and the client would close a healthy connection.
 		e.uvarint(1)
-		e.leaderTag(0, p.b.hintHere(p.session, part.leaderEpoch))
+		e.knownLeaderTag(0, p.b.hintHere(p.session, part.leaderEpoch))
 		return
 	}
 	e.noTags()

@@ -93,6 +93,11 @@ func (e *encoder) addLeader(hint *leaderHint) {
 // leaderTag writes who leads a partition, a LeaderIdAndEpoch.
 func (e *encoder) leaderTag(number uint32, hint *leaderHint) {
 	e.addLeader(hint)
+	e.knownLeaderTag(number, hint)
+}
+
+// knownLeaderTag is like leaderTag, for a broker whose address the client already has.
+func (e *encoder) knownLeaderTag(number uint32, hint *leaderHint) {
 	e.tag(number, func(e *encoder) {
 		e.int32(hint.id)
 		e.int32(hint.epoch)

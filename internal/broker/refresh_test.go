@@ -73,7 +73,7 @@ func TestPrompts(t *testing.T) {
 				resp := f.do(produceRequest(acksAll, topic.Name, topic.ID, 0, build(t, plain(1), batch.CodecNone, "v")), 10)
 				endpoints, leader := "", int32(-1)
 				if prompted {
-					endpoints, leader = "4=four:0 1=one:1 ", 1
+					endpoints, leader = "4=four:0 ", 1
 				}
 				p := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
 				if p.ErrorCode != codeNone || p.BaseOffset != int64(i+1) || p.CurrentLeader.LeaderID != leader || endpointsOf(resp) != endpoints {
@@ -88,8 +88,8 @@ func TestPromptSparesBrokerThatHasJustReturned(t *testing.T) {
 	afterTakeover(t, func(t *testing.T, f *testFront, topic *catalog.Topic) {
 		reply := f.pipelined(produceRequest(acksAll, topic.Name, topic.ID, 0, build(t, plain(1), batch.CodecNone, "v")), 10)
 		f.layout.Brokers[3].Offline = false
-		if got := endpointsOf(f.finish(reply, kmsg.NewPtrProduceResponse(), 10)); got != "1=one:1 " {
-			t.Errorf("got the endpoints %q, want only broker 1", got)
+		if got := endpointsOf(f.finish(reply, kmsg.NewPtrProduceResponse(), 10)); got != "" {
+			t.Errorf("got the endpoints %q, want none", got)
 		}
 	})
 }
