@@ -126,6 +126,23 @@ func measureLZ4(src []byte, maxBytes int64) (size int64, err error) {
 	return size, err
 }
 
+// expectedLZ4Size returns the most to which the blocks can decompress.
+func expectedLZ4Size(src []byte) (size int64) {
+	_ = eachLZ4Block(src, func(f lz4Frame, block []byte, plain bool) error { // The decompression reports the error.
+		if plain {
+			size += int64(len(block))
+		} else {
+			size += int64(f.room(block))
+		}
+		return nil
+	})
+	return size
+}
+
+// room returns the most to which a block can decompress. A byte of input yields at most 255 of output, beyond a
+// constant.
+func (f lz4Frame) room(block []byte) int { return min(f.blockBytes, 255*len(block)+64) }
+
 // appendBlock unfolds one block, never into more room than the limit leaves.
 func (f lz4Frame) appendBlock(dst, block []byte, plain bool, start int, maxBytes int64) ([]byte, error) {
 	left := maxBytes - int64(len(dst)-start)
@@ -135,8 +152,7 @@ func (f lz4Frame) appendBlock(dst, block []byte, plain bool, start int, maxBytes
 		}
 		return append(dst, block...), nil
 	}
-	// A byte of input yields at most 255 of output, beyond a constant.
-	room := min(f.blockBytes, 255*len(block)+64)
+	room := f.room(block)
 	dst = slices.Grow(dst, room)
 	at := len(dst)
 	n, err := lz4.UncompressBlock(block, dst[at:at+room])

@@ -2,6 +2,7 @@ package batch
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -16,9 +17,11 @@ const (
 	gzipLevelMax = 9
 	// zstdWindowBytesMax is the largest window that Java clients take without being told.
 	zstdWindowBytesMax = 128 << 20
+	// zstdBlockBytesMax is the most to which a block decompresses.
+	zstdBlockBytesMax = 128 << 10
 	// zstdBlockRoomBytes holds the largest block, with what the decoder wants to
 	// overshoot by.
-	zstdBlockRoomBytes = 128<<10 + 64
+	zstdBlockRoomBytes = zstdBlockBytesMax + 64
 	// zstdEncoderWindowBytes keeps an encoder small; batches rarely are larger.
 	zstdEncoderWindowBytes = 1 << 20
 )
@@ -58,6 +61,14 @@ func decompressGzip(dst, src []byte, maxBytes int64) ([]byte, error) {
 			return dst[:start], corrupt(CodecGzip, "%v", err)
 		}
 	}
+}
+
+// expectedGzipSize returns the size of the last member, with which gzip data ends (RFC 1952).
+func expectedGzipSize(src []byte) int64 {
+	if len(src) < 4 {
+		return 0
+	}
+	return int64(binary.LittleEndian.Uint32(src[len(src)-4:]))
 }
 
 func measureGzip(src []byte, maxBytes int64) (int64, error) {
@@ -154,6 +165,30 @@ func measureZstd(src []byte, maxBytes int64) (int64, error) {
 	}
 	defer r.Close()
 	return measureStream(CodecZstd, r, maxBytes)
+}
+
+// expectedZstdSize returns the size that the first frame declares. Java clients declare none, so it is then the most to
+// which the frame's blocks can decompress (RFC 8878, section 3.1.1.2).
+func expectedZstdSize(src []byte) (size int64) {
+	const headerBytes, typeRLE = 3, 1
+	var h zstd.Header
+	if err := h.Decode(src); err != nil {
+		return 0
+	}
+	if h.HasFCS {
+		return int64(min(h.FrameContentSize, StoredBytesMax))
+	}
+	for at, last := h.HeaderSize, false; !last && at+headerBytes <= len(src); {
+		header := int(src[at]) | int(src[at+1])<<8 | int(src[at+2])<<16
+		stored := header >> 3
+		if header>>1&3 == typeRLE {
+			stored = 1
+		}
+		last = header&1 != 0
+		at += headerBytes + stored
+		size += zstdBlockBytesMax
+	}
+	return size
 }
 
 // zstdContentBytes is the size that the first frame declares, 0 if none: a hint,

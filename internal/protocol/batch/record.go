@@ -197,7 +197,7 @@ func (h Header) record(r *rawRecord) Record {
 // Records calls fn with each record in order and stops at the first error of
 // fn's, which it returns. Key, Value and header values alias the batch, or, where
 // it is compressed, one buffer that belongs to this call and is never reused.
-// A large batch holds one of a few slots during the call, so fn must not
+// A large batch holds limited memory during the call, so fn must not
 // decompress another batch.
 func (b Batch) Records(fn func(Record) error) error {
 	h := b.Header()

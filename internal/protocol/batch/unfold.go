@@ -1,10 +1,14 @@
 package batch
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
+	"math/bits"
 	"sync"
+
+	"golang.org/x/sync/semaphore"
 )
 
 // A small batch can decompress to a thousand times its size. This file bounds the memory of all decompressions in the
@@ -19,11 +23,16 @@ const (
 	// because records can grow when the broker rewrites their offsets or timestamps.
 	StoredBytesMax = math.MaxInt32
 
-	// pooledBufferBytesMax is the size up to which a decompression uses a pooled buffer, and never waits.
-	pooledBufferBytesMax = 1 << 20
-	// largeDecompressionsMax limits the concurrent results of up to DecompressedBytesMin. They only need the processor,
-	// so waiting for a slot costs no throughput.
-	largeDecompressionsMax = 2
+	// The sizes of buffers are the powers of two from bufferBytesMin to DecompressedBytesMin.
+	bufferBytesMin = 64 << 10
+	// smallBytesMax is the size up to which a decompression never waits.
+	smallBytesMax = 1 << 20
+	// largeBytesMax limits the sum of the larger buffers that are in use.
+	largeBytesMax = 2 * DecompressedBytesMin
+	// expansionMax is the highest ratio that a batch's own claim is believed to have. It is that of gzip's format.
+	expansionMax = 1032
+	// retryGrowth is the factor by which a buffer grows if the result did not fit. It keeps the wasted work small.
+	retryGrowth = 16
 	// blockRoomBytes is the most that a decoder reserves after the end of its output: one block of LZ4.
 	blockRoomBytes = 4 << 20
 )
@@ -35,44 +44,58 @@ func DecompressedLimit(batchBytes, messageBytesMax int64) int64 {
 }
 
 var (
-	buffers = sync.Pool{New: func() any { b := make([]byte, 0, 64<<10); return &b }}
-	large   = make(chan struct{}, largeDecompressionsMax)
+	buffers [bits.UintSize]sync.Pool // of *[]byte, by the binary logarithm of their size
+	large   = semaphore.NewWeighted(largeBytesMax)
 	huge    = make(chan struct{}, 1) // for results above DecompressedBytesMin
 )
 
 // unfolded is decompressed data. The caller must release it.
 type unfolded struct {
 	data   []byte
-	buffer *[]byte       // from the pool; nil if data is never reused
-	slot   chan struct{} // large or huge; nil if it holds no slot
+	size   int64   // of the buffer that data may take; 0 if it has none
+	buffer *[]byte // from the pool for size; nil if data is never reused
+	huge   bool    // it holds the slot of huge
 }
 
 func (u unfolded) release() {
 	if u.buffer != nil {
-		buffers.Put(u.buffer)
+		poolFor(u.size).Put(u.buffer)
 	}
-	if u.slot != nil {
-		<-u.slot
+	if u.size > smallBytesMax {
+		large.Release(u.size)
+	}
+	if u.huge {
+		<-huge
 	}
 }
 
-// decompressPooled is Decompress into a pooled buffer, or decompressLarge if the result does not fit.
+func poolFor(size int64) *sync.Pool { return &buffers[bits.TrailingZeros64(uint64(size))] }
+
+// reserveOwned waits until a result of the given size may exist.
+func reserveOwned(size int64) unfolded {
+	if size > smallBytesMax {
+		_ = large.Acquire(context.Background(), size) // Only the context could make it fail.
+	}
+	return unfolded{size: size}
+}
+
+// reservePooled is like reserveOwned, but also takes a buffer for the result.
+func reservePooled(size int64) unfolded {
+	u := reserveOwned(size)
+	u.buffer, _ = poolFor(size).Get().(*[]byte)
+	if u.buffer == nil {
+		u.buffer = new(make([]byte, 0, size+zstdBlockRoomBytes))
+	}
+	u.data = *u.buffer
+	return u
+}
+
+// decompressPooled is Decompress into a buffer that is reused.
 //
 // Data that has a valid checksum and does not decompress was sent that way. A retry would not help, so the error is
 // ErrInvalidRecord instead of ErrCorrupt.
-func decompressPooled(codec int8, src []byte, maxBytes int64) (u unfolded, err error) {
-	buffer := buffers.Get().(*[]byte)
-	data, err := Decompress(codec, (*buffer)[:0], src, min(maxBytes, pooledBufferBytesMax))
-	if cap(data) <= 2*pooledBufferBytesMax {
-		*buffer = data[:0]
-	}
-	if err == nil {
-		return unfolded{data: data, buffer: buffer}, nil
-	}
-	buffers.Put(buffer)
-	if errors.Is(err, ErrTooLarge) && maxBytes > pooledBufferBytesMax {
-		u, err = decompressLarge(codec, src, maxBytes)
-	}
+func decompressPooled(codec int8, src []byte, maxBytes int64) (unfolded, error) {
+	u, err := decompressBounded(codec, src, maxBytes, reservePooled)
 	if errors.Is(err, ErrCorrupt) {
 		// The result must not match ErrCorrupt any longer.
 		err = fmt.Errorf("%s: %w", err.Error(), ErrInvalidRecord)
@@ -82,31 +105,57 @@ func decompressPooled(codec int8, src []byte, maxBytes int64) (u unfolded, err e
 
 // decompressOwned decompresses a stored batch into memory that is never reused.
 func decompressOwned(codec int8, src []byte) (unfolded, error) {
-	data, err := Decompress(codec, nil, src, pooledBufferBytesMax)
-	if errors.Is(err, ErrTooLarge) {
-		return decompressLarge(codec, src, StoredBytesMax)
-	}
-	return unfolded{data: data}, err
+	return decompressBounded(codec, src, StoredBytesMax, reserveOwned)
 }
 
-// decompressLarge waits for a slot that suits the size of the result. It does not hold one while it waits for the
-// other, so huge batches do not delay the large ones.
-func decompressLarge(codec int8, src []byte, maxBytes int64) (unfolded, error) {
-	large <- struct{}{}
-	data, err := Decompress(codec, nil, src, min(maxBytes, DecompressedBytesMin))
-	if err == nil {
-		return unfolded{data: data, slot: large}, nil
+// decompressBounded reserves the memory that the data is expected to need, and starts again with more if that was
+// wrong. It holds no memory while it waits for more, so huge batches do not delay the others.
+func decompressBounded(codec int8, src []byte, maxBytes int64, reserve func(int64) unfolded) (unfolded, error) {
+	expected := min(expectedSize(codec, src), expansionMax*int64(len(src)), maxBytes, DecompressedBytesMin)
+	size := int64(1) << bits.Len64(uint64(max(expected, bufferBytesMin)-1))
+	for {
+		u := reserve(size)
+		data, err := Decompress(codec, u.data, src, min(maxBytes, size))
+		if err == nil {
+			u.data = data
+			return u, nil
+		}
+		u.release()
+		if !errors.Is(err, ErrTooLarge) || maxBytes <= size {
+			return unfolded{}, err
+		}
+		if size == DecompressedBytesMin {
+			return decompressHuge(codec, src, maxBytes)
+		}
+		size = min(retryGrowth*size, DecompressedBytesMin)
 	}
-	<-large
-	if !errors.Is(err, ErrTooLarge) || maxBytes <= DecompressedBytesMin {
-		return unfolded{}, err
-	}
+}
+
+func decompressHuge(codec int8, src []byte, maxBytes int64) (unfolded, error) {
 	huge <- struct{}{}
-	if data, err = DecompressExactly(codec, src, maxBytes); err != nil {
+	data, err := DecompressExactly(codec, src, maxBytes)
+	if err != nil {
 		<-huge
 		return unfolded{}, err
 	}
-	return unfolded{data: data, slot: huge}, nil
+	return unfolded{data: data, huge: true}, nil
+}
+
+// expectedSize returns the space that src needs according to its own headers, without decompressing it. The result
+// for data from Kafka's clients is sufficient. For other data it can be wrong, so it only selects a buffer.
+func expectedSize(codec int8, src []byte) int64 {
+	switch codec {
+	case CodecGzip:
+		return expectedGzipSize(src)
+	case CodecSnappy:
+		size, _ := measureSnappy(src) // The decompression reports the error.
+		return size
+	case CodecLZ4:
+		return expectedLZ4Size(src)
+	case CodecZstd:
+		return expectedZstdSize(src)
+	}
+	return 0
 }
 
 // DecompressExactly is like Decompress, but measures the result first. It takes twice the time, but allocates the
@@ -126,7 +175,7 @@ func (b Batch) DecompressedSize() (int64, error) {
 	if codec == CodecNone {
 		return int64(len(b.payload())), nil
 	}
-	u, err := decompressPooled(codec, b.payload(), pooledBufferBytesMax)
+	u, err := decompressPooled(codec, b.payload(), smallBytesMax)
 	defer u.release()
 	if !errors.Is(err, ErrTooLarge) {
 		return int64(len(u.data)), err

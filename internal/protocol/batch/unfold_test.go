@@ -2,9 +2,14 @@ package batch
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"math"
+	"math/rand/v2"
 	"runtime"
 	"testing"
+
+	"github.com/klauspost/compress/zstd"
 )
 
 func TestDecompressedLimit(t *testing.T) {
@@ -77,8 +82,8 @@ func TestHugeBatch(t *testing.T) {
 		t.Fatalf("max.message.bytes allows the decompressed size, but: %v", err)
 	}
 	f := Filter{Horizon: NoTimestamp, Keep: func(_ int64, _ []byte, hasValue bool) bool {
-		if len(huge) != 1 || len(large) != 0 {
-			t.Errorf("the filter holds %d huge and %d large slots, want 1 and 0", len(huge), len(large))
+		if len(huge) != 1 || holdsLarge() {
+			t.Errorf("the filter holds %d huge slots, and large memory: %t; want only one slot", len(huge), holdsLarge())
 		}
 		return hasValue
 	}}
@@ -92,8 +97,92 @@ func TestHugeBatch(t *testing.T) {
 		}
 		return nil
 	})
-	if err != nil || count != 1 || len(huge)+len(large) != 0 {
-		t.Errorf("got %d records, %v, and %d held slots; want one record and no slot", count, err, len(huge)+len(large))
+	if err != nil || count != 1 || len(huge) != 0 || holdsLarge() {
+		t.Errorf("got %d records, %v, %d held slots, and large memory: %t; want one record and nothing held",
+			count, err, len(huge), holdsLarge())
+	}
+}
+
+// holdsLarge reports whether any of the memory for large results is in use.
+func holdsLarge() bool {
+	if !large.TryAcquire(largeBytesMax) {
+		return true
+	}
+	large.Release(largeBytesMax)
+	return false
+}
+
+// events returns text that compresses to about a fifth.
+func events(size int) (text []byte) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for len(text) < size {
+		text = fmt.Appendf(text, `{"id":"%x","type":"checkout","note":"request handled without an error"}`, random.Uint32())
+	}
+	return text[:size]
+}
+
+// streamedZstd compresses as Java clients do, without declaring the size.
+func streamedZstd(t *testing.T, plain []byte) []byte {
+	t.Helper()
+	var out bytes.Buffer
+	w, err := zstd.NewWriter(&out, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
+	if err == nil {
+		_, err = w.Write(plain)
+	}
+	if err := errors.Join(err, w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return out.Bytes()
+}
+
+// TestBufferFitsAtFirst checks that a batch is decompressed once, into a buffer of at most twice its size.
+func TestBufferFitsAtFirst(t *testing.T) {
+	for _, size := range []int{200_000, smallBytesMax + 1, 3_000_000} {
+		plain := events(size)
+		check := func(codec int8, src []byte) {
+			var reserved []int64
+			u, err := decompressBounded(codec, src, DecompressedBytesMin, func(size int64) unfolded {
+				reserved = append(reserved, size)
+				return reservePooled(size)
+			})
+			defer u.release()
+			if err != nil || !bytes.Equal(u.data, plain) {
+				t.Fatalf("%s: got %d bytes and %v, want the %d original bytes", CodecName(codec), len(u.data), err, size)
+			}
+			if len(reserved) != 1 || reserved[0] > 2*int64(size) || &u.data[0] != &(*u.buffer)[:1][0] {
+				t.Errorf("%s: reserved %v for %d bytes, want one buffer that holds them", CodecName(codec), reserved, size)
+			}
+		}
+		for codec := CodecGzip; codec <= codecMax; codec++ {
+			src, err := Compress(codec, 1, nil, plain)
+			if err != nil {
+				t.Fatal(err)
+			}
+			check(codec, src)
+		}
+		check(CodecZstd, streamedZstd(t, plain))
+	}
+}
+
+// TestUnexpectedSize has two members of gzip, of which only the small second one tells its size.
+func TestUnexpectedSize(t *testing.T) {
+	plain := events(2_000_000)
+	src, err := Compress(CodecGzip, 1, nil, plain[:len(plain)-10])
+	if err == nil {
+		src, err = Compress(CodecGzip, 1, src, plain[len(plain)-10:])
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	u, err := decompressPooled(CodecGzip, src, int64(len(plain)))
+	if err != nil || !bytes.Equal(u.data, plain) || !holdsLarge() {
+		t.Errorf("got %d bytes and %v, want the original bytes in reserved memory", len(u.data), err)
+	}
+	u.release()
+	_, err = decompressPooled(CodecGzip, src, int64(len(plain)-1))
+	wantErr(t, err, ErrTooLarge)
+	if holdsLarge() {
+		t.Error("memory remains reserved")
 	}
 }
 
