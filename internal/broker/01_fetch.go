@@ -20,8 +20,8 @@ import (
 // the partitions, up to max_bytes and its own fetch.max.bytes, whole batches only;
 // the first batch of the first partition that has any is sent whatever its size, so
 // that a consumer always gets on (KIP-74). An answer waits until min_bytes are
-// there, an error turns up or max_wait_ms has passed (01_fetch_wait.go). Partitions
-// that cannot be found do not end the wait, as in Kafka (KafkaApis
+// there, a partition is read from an older segment, an error turns up or max_wait_ms has passed (01_fetch_wait.go).
+// Partitions that cannot be found do not end the wait, as in Kafka (KafkaApis
 // keeps them apart as "erroneous"): a consumer of a deleted topic would spin otherwise.
 //
 // Consumers see below the committed end; those with READ_COMMITTED below the last stable offset, with a list of the aborted
@@ -110,6 +110,7 @@ type fetch struct {
 	sessionID     int32
 	parts         []fetchPart
 	failed        bool        // a partition that exists cannot be read
+	backlog       bool        // see hasBacklog
 	acquired      int64       // of the budget of answers
 	throttle      int32       // milliseconds
 	quota         *fetchQuota // nil if the client has none
@@ -306,6 +307,7 @@ func (f *fetch) read(load *loadBound, part *fetchPart, left int64, first bool) e
 	if f.withheld || part.want.offset >= f.end(s) {
 		return nil
 	}
+	f.backlog = f.backlog || f.hasBacklog(part, s)
 	return f.readRecords(load.of(part.p), part, f.end(s), left, first) // it is loaded now: the wait for memory has no bound
 }
 

@@ -14,7 +14,7 @@ import (
 
 // enough says whether the answer can go out (ReplicaManager.fetchMessages).
 func (f *fetch) enough() bool {
-	if f.failed || f.withheld || !time.Now().Before(f.deadline) {
+	if f.failed || f.withheld || f.backlog || !time.Now().Before(f.deadline) {
 		return true
 	}
 	readable, live := int64(0), false
@@ -23,6 +23,13 @@ func (f *fetch) enough() bool {
 		live = live || f.parts[i].p != nil
 	}
 	return !live || readable >= f.bytesMin
+}
+
+// hasBacklog reports whether a partition is read from an older segment than the one in which its visible records end.
+// As in Kafka's DelayedFetch, such a fetch does not wait for min_bytes, because new records cannot add to its response.
+func (f *fetch) hasBacklog(part *fetchPart, s partition.State) bool {
+	// Any record satisfies the default of min_bytes, so those fetches need not take the log's lock.
+	return f.bytesMin > 1 && part.want.offset < f.end(s) && part.p.SpansSegments(part.want.offset, f.end(s))
 }
 
 // count adds whole batches to what is readable. A partition that has more than fits
@@ -150,7 +157,7 @@ func (f *fetch) measure(load *loadBound, scratch *[]byte) bool {
 // measurePart says whether the partition ends the wait by itself.
 func (f *fetch) measurePart(ctx context.Context, part *fetchPart, scratch *[]byte) bool {
 	s, err := part.p.State(ctx)
-	if err != nil || part.want.offset < s.LogStart {
+	if err != nil || part.want.offset < s.LogStart || f.hasBacklog(part, s) {
 		return true
 	}
 	if f.end(s) <= part.next || part.readable >= int64(part.want.bytesMax) {

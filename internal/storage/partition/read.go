@@ -136,6 +136,12 @@ func (p *Partition) Read(ctx context.Context, dst []byte, offset int64, bytesMax
 	return ReadResult{Data: data, State: p.state(l)}, err
 }
 
+// SpansSegments is seglog.Log.SpansSegments for a loaded partition.
+func (p *Partition) SpansSegments(from, to int64) bool {
+	l := p.log.Load()
+	return l != nil && l.SpansSegments(from, to)
+}
+
 // Prefetch prepares a Read of a loaded partition; see seglog.Log.Prefetch.
 func (p *Partition) Prefetch(ctx context.Context, offset, bytesMax int64) int64 {
 	if l := p.log.Load(); l != nil {

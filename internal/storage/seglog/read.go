@@ -111,6 +111,13 @@ func (l *Log) read(ctx context.Context, dst []byte, offset int64, bytesMax int, 
 	}
 }
 
+// SpansSegments reports whether the offset from lies in an older segment than the offset to.
+func (l *Log) SpansSegments(from, to int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.findLocked(from) < l.findLocked(to)
+}
+
 // viewAt finds the segment that holds offset. next is where the segment after it starts, below zero if this one is last.
 // No segment and no error: nothing is committed there yet.
 func (l *Log) viewAt(offset int64) (v view, next int64, err error) {
