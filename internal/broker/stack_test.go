@@ -72,7 +72,7 @@ func newStackWith(tb testing.TB, fs disk.FS, sizes stackSizes) *stack {
 	logs, err := seglog.OpenStore(seglog.Options{FS: fs, Dir: stackDir, OpenFilesMax: sizes.openFiles, FreeBytesMin: -1, JournalBytes: sizes.journal, TopicID: cat.TopicID, Metrics: m.Log})
 	must(err)
 	must(fs.MkdirAll(stackDir + "/cold"))
-	shares := pidstore.Split(sizes.producers)
+	shares := pidstore.Split(sizes.producers, 1)
 	cold, err := coldstate.Open(coldstate.Options{FS: fs, Dir: stackDir + "/cold", MemoryBytes: shares.ColdBytes, Metrics: m.Cold})
 	must(err)
 	ids, err := pidstore.NewIDs(cat, m.Producers)

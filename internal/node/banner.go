@@ -102,9 +102,9 @@ func (n *Node) banner() string {
 	if n.config.Authorizes() {
 		line("access", "ACLs are enforced")
 	}
-	shares := pidstore.Split(n.config.Int("producer.state.memory.bytes"))
-	line("producers", "%s of memory: %s for active producers, %s for pending writes, %s for the on-disk store",
-		size(n.config.Int("producer.state.memory.bytes")), size(shares.HotBytes), size(shares.OverlayBytes), size(shares.ColdBytes))
+	shares := pidstore.Split(n.config.Int("producer.state.memory.bytes"), 1)
+	line("producers", "at most %s of memory: %s for active producers, %s for pending writes, %s for the on-disk store",
+		size(n.config.Int("producer.state.memory.bytes")), size(shares.HotBytes+shares.GrowthBytes), size(shares.OverlayBytes), size(shares.ColdBytes))
 	line("", "producer state is kept while its records are retained, and for at least %s", millis(n.config.Int("producer.id.expiration.ms")))
 	line("limits", "%d connections, %d per address; %s per request, %s for all requests in memory",
 		n.files.connections, n.config.Int("max.connections.per.ip"),

@@ -13,6 +13,7 @@ import (
 	"ottla/internal/node/config"
 	"ottla/internal/node/membership"
 	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/pidstore"
 )
 
 // clusterFront is the front of a broker from level 2 on. It lives as long as the process, serves clients from a copy of
@@ -26,6 +27,8 @@ type clusterFront struct {
 	lagPool    *lag.Pool      // shared by the trackers of all homes
 	merging    chan struct{}  // held by the home that merges segments; nil if all may do so concurrently
 	copyPacer  copier.Pacer   // used while this broker has volume 0
+
+	producerStores pidstore.Neighbours
 }
 
 func (c *clusterFront) newCatalogCopy() (err error) {

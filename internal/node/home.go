@@ -313,7 +313,7 @@ func (h *home) memoryShare(key string) int64 {
 }
 
 func (h *home) shares() pidstore.Shares {
-	return pidstore.Split(h.memoryShare("producer.state.memory.bytes"))
+	return pidstore.Split(h.config.Int("producer.state.memory.bytes"), int64(h.share.Modulus))
 }
 
 // openProducers opens the store of logs, and the producer state that depends on it.
@@ -350,13 +350,19 @@ func (h *home) openProducers() error {
 		}
 		h.catalog.SetIssued(h.ids.Issued)
 	}
+	var neighbours *pidstore.Neighbours
+	if h.front != nil {
+		neighbours = &h.front.producerStores
+	}
 	shares := h.shares()
-	// The gauge is the budget of the whole broker, including the minimum that memoryShare gives to each volume.
+	// The gauge is the budget of the whole broker, including the minimum that each volume gets.
 	budget := max(h.config.Int("producer.state.memory.bytes"), int64(h.share.Modulus)*MemoryShareMin)
 	h.metrics.Producers.MemoryBudgetBytes.Set(float64(budget))
 	h.producers, err = pidstore.Open(pidstore.Options{
 		Cold:             h.cold,
 		MemoryBytes:      shares.HotBytes + shares.OverlayBytes,
+		GrowthBytes:      shares.GrowthBytes,
+		Neighbours:       neighbours,
 		ExpirationMillis: h.config.Int("producer.id.expiration.ms"),
 		IDs:              h.ids,
 		Issuer:           issuer,

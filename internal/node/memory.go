@@ -29,7 +29,7 @@ const (
 	responseBytesMin = 16 << 20
 )
 
-// scaledKeys are the settings that shrink with the limit, each with its lowest value. The stores of producers and
+// scaledKeys are the settings that shrink with the limit, each with its lowest value. The stores of
 // groups keep more than their share, because they are small, and much slower with less.
 var scaledKeys = []struct {
 	name  string

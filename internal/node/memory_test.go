@@ -29,7 +29,7 @@ func TestFitMemory(t *testing.T) {
 		{name: "no limit", cgroup: "max", want: sizes{dedupe: 128, queued: 128}},
 		{name: "large", set: "memory.limit.bytes=4294967296", runtime: 3276, scale: 1, want: sizes{dedupe: 128, queued: 128}},
 		{name: "setting", set: small, cgroup: "9999999999", runtime: 409, scale: 0.125,
-			want: sizes{dedupe: 16, queued: 32, "producer.state.memory.bytes": 16}},
+			want: sizes{dedupe: 16, queued: 32, "producer.state.memory.bytes": 48}},
 		{name: "cgroup", cgroup: "1073741824", runtime: 819, scale: 0.25, want: sizes{dedupe: 32}},
 		{name: "GOMEMLIMIT", cgroup: "1073741824", goLimit: 410, runtime: 410, scale: 0.125},
 		{name: "GOMEMLIMIT alone", goLimit: 8000, runtime: 8000, scale: 1},

@@ -41,7 +41,8 @@ func (u *brokerUsage) addHome(h *home) {
 	stats := h.producers.Stats()
 	u.Volumes = append(u.Volumes, h.share)
 	u.MemoryBytes += stats.HotBytes + stats.OverlayBytes + h.cold.MemoryInUse().Total()
-	u.BudgetBytes += h.memoryShare("producer.state.memory.bytes")
+	shares := h.shares()
+	u.BudgetBytes += shares.HotBytes + shares.OverlayBytes + shares.ColdBytes + stats.GrowthBytes
 }
 
 func (u *brokerUsage) addTo(r *sources.Report) {

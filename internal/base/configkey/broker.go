@@ -173,8 +173,8 @@ var mainKeys = []Key{
 		Doc: "How long a tombstone (a record with a null value) is kept after it has been compacted."},
 
 	// Producers.
-	{Name: "producer.state.memory.bytes", Type: Long, Default: "33554432", Min: 1 << 20, Max: 1 << 40, Section: SectionProducers,
-		Doc: "The memory limit for the state of all idempotent producers, however many there are. State that does not fit is read from disk. In a cluster, it is divided by the number of volumes, and each gets at least 1 MiB."},
+	{Name: "producer.state.memory.bytes", Type: Long, Default: "402653184", Min: 1 << 20, Max: 1 << 40, Section: SectionProducers,
+		Doc: "The memory limit for the state of all idempotent producers, however many there are. State that does not fit is read from disk. The broker uses a twelfth of it, but at least 16 MiB, and the rest only while active producers need it. In a cluster, the broker's volumes share it, and each gets at least 1 MiB."},
 	{Name: "producer.id.expiration.ms", Type: Int, Default: "86400000", Min: 1, Kafka: true, Removes: ByLimit, MustAgree: true, Section: SectionProducers,
 		Doc: "The minimum time for which the broker remembers a producer after its last write to a partition. Record timestamps do not affect it. The broker also remembers a producer for as long as the partition retains its records."},
 

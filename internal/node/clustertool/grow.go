@@ -32,7 +32,7 @@ const (
 // ErrVolumeCount is returned by Grow for a number of volumes that the store cannot have.
 var ErrVolumeCount = errors.New("invalid number of volumes")
 
-// sharedBudgets are the keys that the homes of package node pass to memoryShare.
+// sharedBudgets are the keys that the homes of package node divide, with a minimum for each volume.
 var sharedBudgets = []string{
 	"producer.state.memory.bytes", "group.state.memory.bytes", "share.state.memory.bytes",
 	"log.cleaner.dedupe.buffer.size",

@@ -18,7 +18,7 @@ import (
 func benchStore(b testing.TB, budget int64) (*world, *logFile) {
 	w := &world{t: b, blocks: &blocks{next: 1 << 33}, expirationMillis: 86_400_000}
 	m, quiet := metrics.New(), slog.New(slog.DiscardHandler)
-	shares := Split(budget)
+	shares := Split(budget, 1)
 	var err error
 	w.cold, err = coldstate.Open(coldstate.Options{FS: disk.OS(), Dir: b.TempDir(), MemoryBytes: shares.ColdBytes, Metrics: m.Cold, Logger: quiet})
 	w.must(err)

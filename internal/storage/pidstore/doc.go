@@ -11,7 +11,7 @@
 //	         fold is not in the cold store yet. Holds two folds: "ahead" of everything
 //	         appended, by which batches are judged, and "base" of what is durable in
 //	         the log, which alone may be written to the cold store.
-//	hot      a copy of what the cold store holds, to spare a read. May be dropped.
+//	hot      a copy of what the cold store holds, to spare a read. May be dropped. See grow.go for its size.
 //	cold     everything that is durable in the log, up to the partition's checkpoint.
 //
 // The path of an append, and of what it changes:

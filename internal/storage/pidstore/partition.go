@@ -113,6 +113,7 @@ func (p *Partition) Lookup(ctx context.Context, pid int64) (Pin, error) {
 	hash := s.hash(p.index, pid)
 	sh := s.shard(hash)
 	sh.mu.Lock()
+	sh.mu.round.lookups++
 	pin.node = sh.findNodeLocked(s.slab, p.index, pid, hash)
 	if pin.node == 0 {
 		pin.node = p.newNodeLocked(sh, pid, hash)
@@ -213,14 +214,19 @@ func (p *Partition) readCold(n *node, sh *shard) error {
 	} else {
 		p.s.metrics.LookupColdMiss.Inc()
 	}
+	starved := false
 	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if n.state != loading {
-		return nil // another reader was faster
-	}
-	n.state = absent
-	if found {
+	switch {
+	case n.state != loading: // another reader was faster
+	case found:
 		n.ahead, n.state = e, known
+		starved = p.s.noteReturnLocked(sh, n.hash)
+	default:
+		n.state = absent
+	}
+	sh.mu.Unlock()
+	if starved {
+		p.s.warnStarved()
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ type shard struct {
 		sync.Mutex
 		overlay []ref // buckets of nodes
 		hot     []hotSet
+		round   round
 	}
 	_ [64]byte // the next shard's lock is on another cache line
 }

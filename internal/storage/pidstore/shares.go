@@ -12,6 +12,7 @@ const BudgetBytesMin = 1 << 20
 // Shares are how a budget is divided.
 type Shares struct {
 	HotBytes     int64 // entries kept to spare reads
+	GrowthBytes  int64 // more of them, allocated only if active producers need it; see grow.go
 	OverlayBytes int64 // entries of appends that are not in the cold store yet
 	ColdBytes    int64 // everything the cold store allocates
 }
@@ -20,21 +21,33 @@ type Shares struct {
 // make more of the log wait for one pass of the applier.
 const overlayBytesMax = 16 << 20
 
-// Split divides a budget: half for the cold store, whose cache and tables every
-// look-up of a returning producer uses, or what that needs at least; half of the rest
-// for what is in flight, and what then is left for hot entries.
-func Split(budgetBytes int64) Shares {
-	s := Shares{ColdBytes: max(budgetBytes/2, min(coldstate.MemoryBytesMin, budgetBytes))}
-	rest := budgetBytes - s.ColdBytes
+// Of a broker's budget, one part in fixedDivisor is in use under any load, but at least fixedBytesMin. That suffices for
+// a leak. The rest is for the growth of the hot tables.
+const (
+	fixedDivisor  = 12
+	fixedBytesMin = 16 << 20
+)
+
+// Split returns the shares of one of the given number of volumes, in a broker's budget.
+//
+// A broker may have to serve all volumes, so they divide the fixed part. Half of a volume's is for the cold store,
+// whose cache and tables every look-up of a returning producer uses, or what that needs at least; half of the rest for
+// what is in flight, and what then is left for hot entries. GrowthBytes is that of the whole broker; see Neighbours.
+func Split(budgetBytes, volumes int64) Shares {
+	fixed := max(budgetBytes/fixedDivisor, min(budgetBytes, fixedBytesMin))
+	own := max(fixed/volumes, BudgetBytesMin)
+	s := Shares{ColdBytes: max(own/2, min(coldstate.MemoryBytesMin, own))}
+	rest := own - s.ColdBytes
 	s.OverlayBytes = min(rest/2, overlayBytesMax)
 	s.HotBytes = rest - s.OverlayBytes
+	s.GrowthBytes = max(budgetBytes-own*volumes, 0)
 	return s
 }
 
 // layout is how many of everything a share of memory holds.
 type layout struct {
 	shards         int // a power of two
-	hotSets        int // of one shard
+	hotSets        int // of one shard, before it grows
 	units          int // appends in flight, all shards together
 	overlayBuckets int // of one shard, a power of two
 }

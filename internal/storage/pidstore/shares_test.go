@@ -17,8 +17,8 @@ func TestPartitionIsSmall(t *testing.T) {
 
 func TestSplit(t *testing.T) {
 	for _, budget := range []int64{BudgetBytesMin, BudgetBytesMin + 1, 5 << 20, 32 << 20, 1 << 30, 64 << 30} {
-		s := Split(budget)
-		if s.HotBytes+s.OverlayBytes+s.ColdBytes != budget {
+		s := Split(budget, 1)
+		if s.HotBytes+s.GrowthBytes+s.OverlayBytes+s.ColdBytes != budget {
 			t.Errorf("budget %d: shares %+v", budget, s)
 		}
 		l := newLayout(s.HotBytes, s.OverlayBytes)

@@ -13,6 +13,7 @@ import (
 
 	"ottla/internal/base/iolock"
 	"ottla/internal/base/metrics"
+	"ottla/internal/base/timing"
 	"ottla/internal/storage/coldstate"
 	"ottla/internal/storage/producer"
 )
@@ -42,8 +43,10 @@ const metaAge = "producer-age"
 // Options say what a store is made of.
 type Options struct {
 	Cold             *coldstate.Store
-	MemoryBytes      int64 // hot and overlay together, as Split divides a budget
-	ExpirationMillis int64 // idle time after which an entry without data is forgotten
+	MemoryBytes      int64       // hot and overlay together, as Split divides a budget
+	GrowthBytes      int64       // see Shares
+	Neighbours       *Neighbours // nil if the broker has no other store
+	ExpirationMillis int64       // idle time after which an entry without data is forgotten
 	// KeepMillis, if set, returns the expiration that the other brokers of a cluster require. The longer one applies.
 	KeepMillis    func() int64
 	IDs           *IDs
@@ -71,6 +74,11 @@ type Store struct {
 	overlay atomic.Int64 // entries
 	age     atomic.Uint32
 	forgot  atomic.Int64
+
+	hotSets     atomic.Int64 // of all shards
+	growthBytes atomic.Int64 // this store's part of Options.GrowthBytes
+	resizing    sync.Mutex   // keeps the gauge in step with hotSets
+	starved     timing.Limiter
 
 	openKept int // openKeptDefault, or less in a test
 
@@ -136,8 +144,12 @@ func Open(o Options) (*Store, error) {
 	s.keeper = newKeeper(s)
 	s.slab = newSlab(s.layout.units, s.keeper.nudge)
 	s.applier = newApplier(s)
-	s.metrics.MemoryHotBytes.Set(float64(s.layout.hotBytes()))
+	s.addHotSets(s.layout.shards * s.layout.hotSets)
 	s.metrics.MemoryOverlayBytes.Set(float64(s.layout.overlayBytes()))
+	if o.Neighbours == nil {
+		s.o.Neighbours = new(Neighbours)
+	}
+	s.o.Neighbours.add(s)
 	s.applier.start()
 	s.keeper.start()
 	return s, nil
@@ -164,6 +176,7 @@ func (s *Store) Close() error {
 	s.keeper.stop()
 	err := s.applier.do(s.applier.writeLazy)
 	s.applier.stop()
+	s.o.Neighbours.remove(s)
 	s.fatal.Lock()
 	if s.fatal.err == nil {
 		s.fatal.err = ErrClosed
@@ -330,6 +343,7 @@ type Stats struct {
 	OverlayEntries                      int64
 	AppendsInFlight, AppendsInFlightMax int64
 	HotBytes, OverlayBytes              int64 // allocated
+	GrowthBytes                         int64 // by which HotBytes may exceed its first value
 	Forgotten                           int64
 	AgeSeconds                          uint32
 	CheckpointAgeSeconds                int64 // since the cold store was flushed, if it lags
@@ -339,11 +353,12 @@ type Stats struct {
 func (s *Store) Stats() Stats {
 	return Stats{
 		HotEntries:           s.hot.Load(),
-		HotEntriesMax:        int64(s.layout.shards) * int64(s.layout.hotSets) * cellsPerSet,
+		HotEntriesMax:        s.hotSets.Load() * cellsPerSet,
 		OverlayEntries:       s.overlay.Load(),
 		AppendsInFlight:      s.slab.used.Load(),
 		AppendsInFlightMax:   int64(s.layout.units),
-		HotBytes:             s.layout.hotBytes(),
+		HotBytes:             s.hotSets.Load() * hotSetBytes,
+		GrowthBytes:          s.growthBytes.Load(),
 		OverlayBytes:         s.layout.overlayBytes(),
 		Forgotten:            s.forgot.Load(),
 		AgeSeconds:           s.Age(),
