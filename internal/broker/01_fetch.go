@@ -133,7 +133,7 @@ func (b *Broker) handleFetch(_ context.Context, r *wire.Request) wire.Reply {
 		quota:         quota,
 		deadline:      now.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond),
 	}
-	f.use, f.parts = b.sessions.open(req, make([]fetchPart, 0, requestedParts(req)), now)
+	f.use, f.parts = b.sessions.open(req, growParts(nil, requestedParts(req)), now)
 	replica := req.ReplicaID
 	if r.Version >= fetchStateMin {
 		replica = req.ReplicaState.ID
@@ -219,7 +219,7 @@ func (f *fetch) Wait(ctx context.Context) (wire.Response, error) {
 		return nil, err
 	}
 	if !f.enough() {
-		f.Release()
+		f.releaseRecords()
 		f.await(&load)
 		if err := context.Cause(ctx); err != nil {
 			return nil, err
@@ -231,7 +231,7 @@ func (f *fetch) Wait(ctx context.Context) (wire.Response, error) {
 	f.charge()
 	f.sessionID, f.use.code = f.b.sessions.close(f.use, f.parts, f.version >= fetchTopicIDMin, time.Now())
 	if f.use.code != codeNone {
-		f.Release()
+		f.releaseRecords()
 		f.parts = nil
 	}
 	f.countFetched()
@@ -259,7 +259,7 @@ func (f *fetch) readAll(load *loadBound) error {
 		}
 		f.cold.rest, f.cold.left = f.parts[i:], left
 		if err := f.read(load, part, left, first); err != nil {
-			f.Release()
+			f.releaseRecords()
 			return err
 		}
 		if n := part.size(); n > 0 {
@@ -447,6 +447,13 @@ func (f *fetch) giveBack(n int64) {
 
 // Release implements wire.Releaser.
 func (f *fetch) Release() {
+	f.releaseRecords()
+	putParts(f.parts)
+	f.parts = nil
+}
+
+// releaseRecords drops the records that the fetch has read. It may read again afterwards.
+func (f *fetch) releaseRecords() {
 	for i := range f.parts {
 		part := &f.parts[i]
 		fetchBuffers.put(part.data)

@@ -76,7 +76,7 @@ func (f *fetch) charge() {
 		return
 	}
 	f.withheld = true
-	f.Release()
+	f.releaseRecords()
 	for i := range f.parts {
 		f.parts[i].aborted = nil
 	}

@@ -304,6 +304,7 @@ func (s *fetchSession) use(req *kmsg.FetchRequest, parts []fetchPart) (sessionUs
 		return sessionUse{kind: sessionNone}, appendRequested(parts, req), 0
 	}
 	s.mu.epoch = nextSessionEpoch(s.mu.epoch)
+	parts = growParts(parts, len(s.mu.parts))
 	for p := s.mu.list.next; p != &s.mu.list; p = p.next {
 		parts = append(parts, fetchPart{key: p.key, want: p.want, resolvedName: p.resolvedName})
 	}

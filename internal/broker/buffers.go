@@ -1,6 +1,9 @@
 package broker
 
-import "sync"
+import (
+	"slices"
+	"sync"
+)
 
 // bufferPool reuses the buffers for records. A consumer with a backlog gets one large response after another, and
 // would otherwise keep the garbage collector busy.
@@ -44,5 +47,30 @@ func (p *bufferPool) fit(data []byte) []byte {
 func (p *bufferPool) put(data []byte) {
 	if cap(data) >= p.bytesMin && cap(data) <= keptBufferBytesMax {
 		p.pool.Put(new(data[:0]))
+	}
+}
+
+// pooledPartsMin is the number of partitions from which a fetch reuses the memory for their state. An incremental fetch
+// names only a few, but has the state of all partitions of its session.
+const pooledPartsMin = 64
+
+var partLists sync.Pool // of *[]fetchPart
+
+// growParts is slices.Grow for an empty list. It may return one that putParts has kept.
+func growParts(parts []fetchPart, n int) []fetchPart {
+	if n >= pooledPartsMin && cap(parts) < n {
+		kept, found := partLists.Get().(*[]fetchPart)
+		// A small fetch must not hold a large list while it waits.
+		if found && cap(*kept) >= n && cap(*kept) <= 4*n {
+			return *kept
+		}
+	}
+	return slices.Grow(parts, n)
+}
+
+func putParts(parts []fetchPart) {
+	if cap(parts) >= pooledPartsMin {
+		clear(parts) // The list must not keep partitions or volumes from the garbage collector.
+		partLists.Put(new(parts[:0]))
 	}
 }

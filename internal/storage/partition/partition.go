@@ -113,7 +113,9 @@ type Partition struct {
 	}
 	watch struct {
 		sync.Mutex
-		waiters map[*Waiter]struct{} // nil when nobody waits
+		// A fetch may watch thousands of partitions, so the first waiter needs no map.
+		first  *Waiter
+		others map[*Waiter]struct{} // nil if empty
 	}
 }
 

@@ -232,7 +232,7 @@ func TestWaitersAreWokenByCommits(t *testing.T) {
 	mustAppend(t, p, -1, -1, 1)
 	<-w.C
 	p.Unwatch(w)
-	if p.watch.waiters != nil {
+	if p.watch.first != nil || p.watch.others != nil {
 		t.Fatal("an idle partition keeps a map")
 	}
 }

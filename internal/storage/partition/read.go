@@ -32,32 +32,44 @@ func (w *Waiter) Notify() {
 func (p *Partition) Watch(w *Waiter) {
 	p.watch.Lock()
 	defer p.watch.Unlock()
-	if p.watch.waiters == nil {
-		p.watch.waiters = make(map[*Waiter]struct{}, 1)
+	if _, twice := p.watch.others[w]; twice || p.watch.first == w {
+		return
 	}
-	if _, twice := p.watch.waiters[w]; !twice {
-		p.watch.waiters[w] = struct{}{}
-		p.o.Metrics.Waiters.Inc()
+	p.o.Metrics.Waiters.Inc()
+	if p.watch.first == nil {
+		p.watch.first = w
+		return
 	}
+	if p.watch.others == nil {
+		p.watch.others = make(map[*Waiter]struct{}, 1)
+	}
+	p.watch.others[w] = struct{}{}
 }
 
 // Unwatch ends Watch. A waiter that does not watch is ignored.
 func (p *Partition) Unwatch(w *Waiter) {
 	p.watch.Lock()
 	defer p.watch.Unlock()
-	if _, watches := p.watch.waiters[w]; watches {
-		delete(p.watch.waiters, w)
+	if p.watch.first == w {
+		p.watch.first = nil
 		p.o.Metrics.Waiters.Dec()
 	}
-	if len(p.watch.waiters) == 0 {
-		p.watch.waiters = nil // an idle partition keeps no map
+	if _, watches := p.watch.others[w]; watches {
+		delete(p.watch.others, w)
+		p.o.Metrics.Waiters.Dec()
+	}
+	if len(p.watch.others) == 0 {
+		p.watch.others = nil // an idle partition keeps no map
 	}
 }
 
 func (p *Partition) wake() {
 	p.watch.Lock()
 	defer p.watch.Unlock()
-	for w := range p.watch.waiters {
+	if p.watch.first != nil {
+		p.watch.first.Notify()
+	}
+	for w := range p.watch.others {
 		w.Notify()
 	}
 }
