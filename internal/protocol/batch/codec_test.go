@@ -234,8 +234,8 @@ func TestBombs(t *testing.T) {
 		}
 	}
 	wg.Wait()
-	if len(large) != 0 {
-		t.Errorf("%d places for large batches were not given back", len(large))
+	if holdsLarge() {
+		t.Error("the memory for large batches was not given back")
 	}
 }
 
@@ -294,8 +294,8 @@ func TestLargeBatches(t *testing.T) {
 			}
 		}
 	}
-	if len(large) != 0 {
-		t.Errorf("%d places for large batches were not given back", len(large))
+	if holdsLarge() {
+		t.Error("the memory for large batches was not given back")
 	}
 }
 

@@ -125,7 +125,7 @@ func events(size int) (text []byte) {
 func streamedZstd(t *testing.T, plain []byte) []byte {
 	t.Helper()
 	var out bytes.Buffer
-	w, err := zstd.NewWriter(&out, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
+	w, err := zstd.NewWriter(&out, zstd.WithEncoderConcurrency(1))
 	if err == nil {
 		_, err = w.Write(plain)
 	}

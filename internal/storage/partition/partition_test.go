@@ -58,7 +58,7 @@ func newStackWith(t testing.TB, fs disk.FS, budgetBytes int64, logger *slog.Logg
 	if s.logs, err = seglog.OpenStore(seglog.Options{FS: fs, Dir: "/d", FreeBytesMin: -1, JournalBytes: 16 << 10, EraseDeadline: testEraseDeadline, Metrics: s.m.Log, Logger: logger}); err != nil {
 		t.Fatal(err)
 	}
-	shares := pidstore.Split(budgetBytes)
+	shares := pidstore.Split(budgetBytes, 1)
 	if s.cold, err = coldstate.Open(coldstate.Options{FS: fs, Dir: "/d/cold", MemoryBytes: shares.ColdBytes, Metrics: s.m.Cold}); err != nil {
 		t.Fatal(err)
 	}
