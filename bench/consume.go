@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -151,11 +152,13 @@ func (b *bench) fetchLean(w workload) load {
 		if err != nil {
 			return results.Sample{}, err
 		}
-		b.beginCounting(k)
-		first, err := b.takeReading(k, 0)
-		if err != nil {
-			return results.Sample{}, err
-		}
+		return b.readLean(ctx, k, topic, w)
+	}
+}
+
+// readLean is the measurement of fetchLean, for a topic that has the records of w.
+func (b *bench) readLean(ctx context.Context, k *bed.Broker, topic string, w workload) (results.Sample, error) {
+	first, last, err := b.timed(k, func(until time.Time) (int64, error) {
 		var (
 			consumers sync.WaitGroup
 			records   atomic.Int64
@@ -167,20 +170,20 @@ func (b *bench) fetchLean(w workload) load {
 				c.partitions = append(c.partitions, int32(p))
 			}
 			if !w.cold {
-				c.until = first.at.Add(b.counted())
+				c.until = until
 			}
 			consumers.Go(func() { errs[i] = c.run(ctx, k.Addr) })
 		}
 		consumers.Wait()
-		last, err := b.takeReading(k, records.Load())
-		if w.cold && last.records != b.records(w) {
-			err = errors.Join(err, fmt.Errorf("read %d of %d records", last.records, b.records(w)))
-		}
-		if err := errors.Join(append(errs[:], err)...); err != nil {
-			return results.Sample{}, err
-		}
-		return last.since(first, w), nil
+		return records.Load(), errors.Join(errs[:]...)
+	})
+	if err == nil && w.cold && last.records != b.records(w) {
+		err = fmt.Errorf("read %d of %d records", last.records, b.records(w))
 	}
+	if err != nil {
+		return results.Sample{}, err
+	}
+	return last.since(first, w), nil
 }
 
 // produceAndFollow returns a load in which a leanConsumer follows a producer that writes as fast as it can. It counts

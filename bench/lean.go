@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,8 @@ type leanConsumer struct {
 	partitions []int32
 	until      time.Time     // the topic is reread until this time; if zero, it is read once
 	follows    bool          // at the end of a partition, wait for new records until the context is done
+	minBytes   int32         // 0 means 1
+	end        int64         // the offset at which a partition counts as read; 0 means its end
 	records    *atomic.Int64 // counts the received records
 }
 
@@ -40,7 +43,7 @@ func (c leanConsumer) run(ctx context.Context, address string) error {
 	request := kmsg.NewPtrFetchRequest()
 	request.Version = leanVersion
 	request.MaxBytes = 50 << 20
-	request.MinBytes = 1
+	request.MinBytes = max(c.minBytes, 1)
 	request.MaxWaitMillis = 500
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: c.topic}}
 	wanted := &request.Topics[0].Partitions
@@ -88,7 +91,7 @@ func (c leanConsumer) advance(wanted *kmsg.FetchRequestTopicPartition, p kmsg.Fe
 		data = data[h.Size():]
 	}
 	c.records.Add(wanted.FetchOffset - from)
-	if wanted.FetchOffset == p.HighWatermark && !c.follows {
+	if wanted.FetchOffset >= cmp.Or(c.end, p.HighWatermark) && !c.follows {
 		wanted.FetchOffset = 0
 		if c.until.IsZero() {
 			wanted.FetchOffset = -1

@@ -107,18 +107,25 @@ func (b *bench) quietClientsSection() section {
 			Name:    quietSection,
 			Title:   "Thousands of quiet clients",
 			Metrics: []results.Metric{requestCPU, memory, writeMedian, writeP99},
-			About:   "Each load also runs with a tenth of its clients. The processor time is the broker's, for each request. [The method](#method-for-quiet-clients) describes the loads.",
+			About:   "The processor time is the broker's, for each request. [The method](#method-for-quiet-clients) describes the loads.",
 		},
 		brokers: asShipped,
 		options: bed.Options{Config: quietSettings},
 		endRow:  b.dismissCrowds,
 	}
 	for _, l := range quietLoads {
-		full, tenth := b.sizes(l)
-		s.rows = append(s.rows, row{name: full.name(), load: b.quietRow(full)},
-			row{name: tenth.name(), load: b.quietRow(tenth)})
+		full, _ := b.sizes(l)
+		s.rows = append(s.rows, row{name: full.name(), load: b.quietRow(full)})
 	}
 	return s
+}
+
+// quietRows returns the names of the rows at full size.
+func quietRows() (names []string) {
+	for _, l := range quietLoads {
+		names = append(names, l.name())
+	}
+	return names
 }
 
 // quietRow returns the load of a row. Its first run on a broker gathers a crowd, which the later runs reuse.

@@ -29,16 +29,7 @@ func replay(ctx context.Context, r *rig) error {
 		err = l.produce(ctx, r.mib*mib/int64(r.partitions))
 	}
 	if err == nil {
-		err = b.Stop(ctx)
-	}
-	if err == nil {
-		err = r.emptyLog(ctx)
-	}
-	if err == nil {
-		b, err = r.startBroker(ctx)
-	}
-	if err == nil {
-		_, err = b.Await(ctx, loadedText)
+		b, err = r.replaceWithEmptyCopy(ctx, b)
 	}
 	if err != nil {
 		return err

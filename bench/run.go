@@ -79,7 +79,7 @@ func (b *bench) measure(ctx context.Context, s section) error {
 		b.discard()
 		rounds = 1
 	}
-	if s.setUp != nil {
+	if s.setUp != nil || len(s.options.Config) > 0 { // The brokers differ from those of other sections.
 		b.discard()
 		defer b.discard()
 	}

@@ -74,12 +74,12 @@ func (b *bench) sections() []section {
 		b.firstSections(),
 		[]section{b.bulkSection()},
 		b.produceAndConsumeSections(),
-		[]section{b.securedSection(), b.latencySection()},
+		[]section{b.bucketReadsSection(), b.demandingSection(), b.securedSection(), b.latencySection()},
 		b.coordinatorSections(),
 		[]section{b.quietClientsSection()},
 		b.migrateSections(),
 		b.memorySections(),
-		[]section{b.clusterSection(), {Section: failoverTable, own: b.compareFailovers}},
+		[]section{b.crowdedSection(), b.clusterSection(), {Section: failoverTable, own: b.compareFailovers}},
 		b.reachSections(),
 	)
 }
@@ -434,7 +434,7 @@ var (
 	rememberedMetrics = []results.Metric{
 		memory,
 		{Name: "restart", Title: "restart", Unit: "s", Better: results.Lower},
-		{Name: "killed", Title: "restart after kill -9", Unit: "s", Better: results.Lower},
+		killedTime,
 		{Name: "known", Title: "batches sent again that are recognized", Unit: "%", Better: results.Higher},
 		{Name: "known-old", Title: "the same, records dated two days ago", Unit: "%", Better: results.Higher},
 		{Name: "known-old-twice", Title: "of these, written a second time", Unit: "%", Better: results.Lower},

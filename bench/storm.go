@@ -7,7 +7,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/bench/bed"
@@ -245,12 +244,7 @@ func (b *bench) partitions(n int64) load {
 			return s, err
 		}
 		began = time.Now()
-		err = k.Admin(ctx, func(ctx context.Context, admin *kadm.Client) error {
-			return k.Await(ctx, 3*time.Minute, func() bool {
-				ends, err := admin.ListEndOffsets(ctx, topic)
-				return err == nil && ends.Error() == nil && len(ends[topic]) == n
-			})
-		})
+		err = awaitEnds(ctx, k, topic, n)
 		s.Values["restart"] = (k.Ready + time.Since(began)).Seconds()
 		return s, err
 	}

@@ -115,6 +115,11 @@ func (b *Bed) NewBroker(ctx context.Context, kind results.Broker, o Options) (_ 
 	return k, nil
 }
 
+// Attach returns a Broker for a process that the caller has started, and will stop.
+func Attach(kind results.Broker, b *harness.Broker) *Broker {
+	return &Broker{Kind: kind, Addr: b.Address, HTTP: b.HTTP, process: b.Process}
+}
+
 func (k *Broker) asNull() error {
 	self, err := os.Executable()
 	k.launch = func(context.Context) (*harness.Process, error) {
