@@ -1,7 +1,6 @@
 package pidstore
 
 import (
-	"bytes"
 	"slices"
 	"sync"
 	"time"
@@ -16,7 +15,7 @@ const (
 	roundReturnsMin = 256
 	// The table grows after a round with more than one return in growLookups lookups. At its limit, the store warns of
 	// more than one in warnLookups.
-	growLookups = 32
+	growLookups = 64
 	warnLookups = 8
 	// returnRateMin is the number of returns a second below which their reads cost too little to justify any memory.
 	returnRateMin = 100
@@ -81,9 +80,9 @@ func (s *Store) hotSetsMax() int {
 // noteReturnLocked counts an entry that was read from the cold store, and decides on the table's size at the end of a
 // round. It reports whether the table is too small, but cannot grow.
 func (s *Store) noteReturnLocked(sh *shard, hash uint64) (starved bool) {
-	t, _ := sh.hotSet(hash)
-	if t != nil && bytes.Count(t.use[:], []byte{cellFree}) >= entryCellsMax {
-		return false // The set has space, so the entry was not evicted. That is usual after a startup.
+	first, second, _ := sh.hotSets(hash)
+	if first != nil && (first.fits(entryCellsMax) || second.fits(entryCellsMax)) {
+		return false // There is space, so the entry was not evicted. That is usual after a startup.
 	}
 	r := &sh.mu.round
 	if r.returns == 0 {

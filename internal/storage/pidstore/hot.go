@@ -7,12 +7,13 @@ import (
 )
 
 // The hot table of a shard is sets of cells. A key's hash says in which set it is, if it is hot, and what has to leave
-// leaves from there too: so a look-up of a key that is not hot, which every new producer makes, touches one line of
+// leaves from there too: so a look-up of a key that is not hot, which every new producer makes, touches two lines of
 // the processor's cache, and an entry comes and another goes without a chain or a list that would be touched as well.
 // An entry with one batch, as single-use producers leave them by the million, takes one cell; with five, three. One that
 // knows of transactions takes another.
 //
-// A set can be full while others are not: with hashed keys that costs a few hundredths of the cells.
+// A set can be full while others are not, so each key has a second set, which takes it if only that one has space.
+// Otherwise a table of active producers would lose one in twenty of them while it is half empty.
 
 const (
 	cellsPerSet = 15
@@ -186,60 +187,68 @@ func (t *hotSet) victim() int {
 	}
 }
 
-// hotSet returns the set of a hash, nil if the shard has none, and the tag of keys there. Shards and overlay buckets
-// are picked by other bits.
-func (sh *shard) hotSet(hash uint64) (*hotSet, uint16) {
-	if len(sh.mu.hot) == 0 {
+// hotSets returns the two sets of a hash, nil if the shard has none, and the tag of keys there. Shards are picked by
+// other bits.
+func (sh *shard) hotSets(hash uint64) (first, second *hotSet, tag uint16) {
+	sets := uint64(len(sh.mu.hot))
+	if sets == 0 {
+		return nil, nil, 0
+	}
+	first = &sh.mu.hot[uint64(uint32(hash))*sets>>32]
+	second = &sh.mu.hot[uint64(uint32(hash>>26))*sets>>32]
+	return first, second, uint16(hash)
+}
+
+// findHotLocked returns the set and the head of a hot entry; nil if the key is not hot.
+func (sh *shard) findHotLocked(part uint32, pid int64, hash uint64) (t *hotSet, head int) {
+	first, second, tag := sh.hotSets(hash)
+	if first == nil {
 		return nil, 0
 	}
-	return &sh.mu.hot[uint64(uint32(hash))*uint64(len(sh.mu.hot))>>32], uint16(hash >> 40)
+	for _, t := range [...]*hotSet{first, second} {
+		if head := t.find(tag, part, pid); head >= 0 {
+			return t, head
+		}
+	}
+	return nil, 0
 }
+
+// fits reports whether the set has the given number of free cells.
+func (t *hotSet) fits(cells int) bool { return bytes.Count(t.use[:], []byte{cellFree}) >= cells }
 
 // readHotLocked reads a hot entry.
 func (sh *shard) readHotLocked(part uint32, pid int64, hash uint64, e *producer.Entry) bool {
-	t, tag := sh.hotSet(hash)
-	if t == nil {
-		return false
+	t, head := sh.findHotLocked(part, pid, hash)
+	if t != nil {
+		t.read(head, e)
 	}
-	i := t.find(tag, part, pid)
-	if i >= 0 {
-		t.read(i, e)
-	}
-	return i >= 0
+	return t != nil
 }
 
 // takeHotLocked moves a hot entry to where the caller says.
 func (sh *shard) takeHotLocked(part uint32, pid int64, hash uint64, e *producer.Entry) (heat uint8, ok bool) {
-	t, tag := sh.hotSet(hash)
+	t, head := sh.findHotLocked(part, pid, hash)
 	if t == nil {
 		return 0, false
 	}
-	i := t.find(tag, part, pid)
-	if i < 0 {
-		return 0, false
-	}
-	heat = t.read(i, e)
-	t.free(i)
+	heat = t.read(head, e)
+	t.free(head)
 	return heat, true
 }
 
 // dropHotLocked removes an entry that is gone from the cold store.
 func (sh *shard) dropHotLocked(part uint32, pid int64, hash uint64) bool {
-	t, tag := sh.hotSet(hash)
-	if t == nil {
-		return false
+	t, head := sh.findHotLocked(part, pid, hash)
+	if t != nil {
+		t.free(head)
 	}
-	i := t.find(tag, part, pid)
-	if i >= 0 {
-		t.free(i)
-	}
-	return i >= 0
+	return t != nil
 }
 
 // putHotLocked makes an entry hot that is not. left is called for those that leave for it, before they have left; it
 // may be the entry itself, where there is no room for any.
 func (s *Store) putHotLocked(sh *shard, n *node) {
-	t, tag := sh.hotSet(n.hash)
+	t, second, tag := sh.hotSets(n.hash)
 	if t == nil {
 		s.left(n.part, n.pid)
 		return
@@ -250,6 +259,9 @@ func (s *Store) putHotLocked(sh *shard, n *node) {
 		count++
 	}
 	cells := taken[:count]
+	if !t.fits(len(cells)) && second.fits(len(cells)) {
+		t = second
+	}
 	evicted := int64(0)
 	for k := range cells {
 		i := bytes.IndexByte(t.use[:], cellFree)
