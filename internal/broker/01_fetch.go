@@ -331,7 +331,7 @@ func (f *fetch) readRecords(ctx context.Context, part *fetchPart, end, left int6
 	if part.p.Loaded() { // Otherwise ctx bounds the load.
 		ctx = &f.cold
 	}
-	r, aborted, err := f.readPartition(ctx, part, fetchBuffers.get(bytesMax, part.highWater-part.want.offset), part.want.offset, int(bytesMax), first)
+	r, aborted, err := f.readPartition(ctx, part, fetchBuffers.get(bytesMax), part.want.offset, int(bytesMax), first)
 	r.Data = fetchBuffers.fit(r.Data)
 	f.giveBack(bytesMax - int64(len(r.Data)))
 	switch {

@@ -442,14 +442,14 @@ func TestFetchBuffersAreUsedAgain(t *testing.T) {
 	s := newStack(t)
 	topic := s.topic("orders", 4)
 	for index := range int32(4) {
-		s.fill(topic, index, 2*backlogMin, string(bytes.Repeat([]byte{'a' + byte(index)}, 8000)))
+		s.fill(topic, index, 128, string(bytes.Repeat([]byte{'a' + byte(index)}, 8000)))
 	}
 	var wg sync.WaitGroup
 	for index := range int32(4) {
 		wg.Go(func() {
 			for range 30 {
 				p := s.fetchOne(fetchRequest(topic, 0, index), 12)
-				if n := len(offsetsIn(t, p.RecordBatches)); n < backlogMin || bytes.Count(p.RecordBatches, []byte{'a' + byte(index)}) < 8000*n {
+				if n := len(offsetsIn(t, p.RecordBatches)); n < 64 || bytes.Count(p.RecordBatches, []byte{'a' + byte(index)}) < 8000*n {
 					t.Errorf("partition %d: %d batches, or those of another", index, n)
 				}
 			}

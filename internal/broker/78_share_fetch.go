@@ -245,7 +245,7 @@ func (f *shareFetch) acquire(ctx context.Context) {
 		if p.queue == nil || !p.position.Available() {
 			continue
 		}
-		got, err := p.queue.Acquire(ctx, &want, shareBuffers.get(int64(want.BytesMax), p.position.To-p.position.From))
+		got, err := p.queue.Acquire(ctx, &want, shareBuffers.get(int64(want.BytesMax)))
 		p.position.Started = got.Started
 		if err != nil {
 			f.fail(p, err)

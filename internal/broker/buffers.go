@@ -8,14 +8,14 @@ import (
 // bufferPool reuses the buffers for records. A consumer with a backlog gets one large response after another, and
 // would otherwise keep the garbage collector busy.
 type bufferPool struct {
-	bytesMin int       // smaller buffers are not kept
-	pool     sync.Pool // of *[]byte
+	bytesMin int // smaller buffers are not kept
+	// The pools hold *[]byte. That of large buffers is separate, because they would be wasted on a usual response.
+	usual, large sync.Pool
 }
 
 const (
-	keptBufferBytesMax = 2 << 20
-	// backlogMin is the number of offsets from which a large response is expected.
-	backlogMin = 64
+	usualBufferBytesMax = 2 << 20
+	largeBufferBytesMax = 64 << 20
 )
 
 var (
@@ -24,11 +24,16 @@ var (
 )
 
 // get returns a kept buffer for a response that may become large, or nil.
-func (p *bufferPool) get(bytesMax, backlog int64) []byte {
-	if bytesMax < int64(p.bytesMin) || backlog < backlogMin {
+func (p *bufferPool) get(bytesMax int64) []byte {
+	if bytesMax < int64(p.bytesMin) {
 		return nil
 	}
-	if b, ok := p.pool.Get().(*[]byte); ok {
+	if bytesMax > usualBufferBytesMax {
+		if b, ok := p.large.Get().(*[]byte); ok {
+			return *b
+		}
+	}
+	if b, ok := p.usual.Get().(*[]byte); ok {
 		return *b
 	}
 	return nil
@@ -45,9 +50,14 @@ func (p *bufferPool) fit(data []byte) []byte {
 }
 
 func (p *bufferPool) put(data []byte) {
-	if cap(data) >= p.bytesMin && cap(data) <= keptBufferBytesMax {
-		p.pool.Put(new(data[:0]))
+	if cap(data) < p.bytesMin || cap(data) > largeBufferBytesMax {
+		return
 	}
+	pool := &p.usual
+	if cap(data) > usualBufferBytesMax {
+		pool = &p.large
+	}
+	pool.Put(new(data[:0]))
 }
 
 // pooledPartsMin is the number of partitions from which a fetch reuses the memory for their state. An incremental fetch
