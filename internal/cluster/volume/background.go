@@ -67,6 +67,9 @@ func (v *Volume) planRowLocked(t *tail, c *change, f *file, from int64) {
 	if f == nil {
 		return
 	}
+	if v.options.Awaited != nil && v.options.Awaited(f.name) {
+		t.meter.awaited = time.Now()
+	}
 	switch {
 	case c.kind == kindWrite && v.isScratch(f.name):
 		t.plan.omitted = append(t.plan.omitted, span{from, v.mu.changes.bytes})
@@ -124,7 +127,8 @@ func (v *Volume) chooseRow(t *tail, b *changeSet) (row []byte, ok bool) {
 	if size > rowBytesMax {
 		t.large = time.Now()
 	}
-	ok = !b.plan.direct && (size <= bulkRowBytesMax || !t.inBulk())
+	bulk := t.inBulk() || v.streamsLocked(t)
+	ok = !b.plan.direct && (size <= bulkRowBytesMax || !bulk)
 	if ok && size > 0 {
 		t.busy = time.Now()
 		// Rows pay ahead for scratch writes, but for at most one bundle, so that no long burst can follow.

@@ -185,6 +185,7 @@ func (v *Volume) bundle(t *tail, commits []queued) error {
 	t.bytes -= b.changes.bytes
 	t.bundled = b.row // only after the upload, because trimLoop deletes the rows before this one
 	t.uploading = 0
+	t.meter.noteBundle(b.changes.bytes, time.Now())
 	t.forgetScratchLocked(b.count)
 	v.mu.positions++
 	v.broadcastLocked()

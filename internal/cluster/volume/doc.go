@@ -55,5 +55,5 @@
 // Reading order: log.go, commit.go, fs.go, file.go, checkpoint.go, load.go, local.go, fetch.go, nearby.go, cache.go,
 // sweep.go, garbage.go, split.go, descendants.go, erase.go, lifetime.go. The limits of waits for the store are in
 // overdue.go, failing.go and release.go. The database is in tail.go, bundle.go, tailload.go, tailswitch.go,
-// tailvoid.go, tailpurge.go, background.go and movelog.go.
+// tailvoid.go, tailpurge.go, background.go, stream.go and movelog.go.
 package volume

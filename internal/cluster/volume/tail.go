@@ -30,7 +30,8 @@ import (
 //  4. An owner that finds rows missing writes its bundle before it stops. That saves the changes, and rule 3 then stops
 //     the next owner too.
 //  5. No row is added while the oldest row without a bundle is older than tailAgeMax.
-//  6. A commit that is too large for a row goes into the next bundle, and waits for it.
+//  6. A commit that is too large for a row, or part of a stream (stream.go), goes into the next bundle, and waits
+//     for it.
 //  7. A new owner that lacks a row which a heartbeat has records it as head.Missing, and changes nothing else. Fences
 //     repeat that field, so the volume opens only with a database that has the row, such as the former primary.
 
@@ -88,7 +89,8 @@ type tail struct {
 	scratch     map[uint64]int64 // the count of changes at each scratch file's last write, until its bundle
 	large       time.Time        // when the last commit above rowBytesMax was started
 	busy        time.Time        // when the last row with data was started
-	scratchDebt int64            // the bytes for which pace has yet to wait; negative if rows have paid ahead
+	meter       streamMeter
+	scratchDebt int64 // the bytes for which pace has yet to wait; negative if rows have paid ahead
 }
 
 // queued is a commit that waits for its bundle.
@@ -168,9 +170,11 @@ func (v *Volume) commitToTail(t *tail, b changeSet) error {
 		return err
 	}
 	b.row = logdb.Mark{Number: t.last.Number + 1, Epoch: v.epoch}
+	started := time.Now()
 	if err := v.addRow(t, b.row, data); err != nil {
 		return v.closeTail(t, b, err)
 	}
+	v.noteRow(t, len(data), time.Since(started))
 	// A checkpoint starts and takes effect only with a log object, so it should not wait for BundleInterval.
 	v.enqueue(t, b, b.ready != nil || b.cut != nil)
 	return nil

@@ -225,6 +225,7 @@ func (p *process) memberOptions(level int) member.Options {
 			FreeBytesMin:  p.options.FreeBytesMin,
 			SecretPrefix:  catalog.LogName,
 			Scratch:       logfile.IsBeingCleaned,
+			Awaited:       catalog.IsStateFile,
 			Budget:        volume.NewScaledBudget(c.MemoryScale()),
 		},
 		Logger: p.options.Logger,

@@ -21,6 +21,12 @@ var internalTopics = map[string]bool{
 // IsInternal says whether Kafka reserves the topic for the broker's own records.
 func IsInternal(topic string) bool { return internalTopics[topic] }
 
+// IsStateFile reports whether a path in the data directory belongs to a log with the state of groups or transactions.
+func IsStateFile(path string) bool {
+	topic, _, _ := strings.Cut(path, "-")
+	return IsInternal(topic) || strings.HasPrefix(topic, stateTopicPrefix)
+}
+
 // ValidateTopicName applies Kafka's rules for topic names.
 func ValidateTopicName(name string) error {
 	switch {
