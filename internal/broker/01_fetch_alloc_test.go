@@ -44,3 +44,30 @@ func TestFetchAllocations(t *testing.T) {
 		})
 	}
 }
+
+// TestIncrementalFetchAllocations checks that a waiting fetch allocates nothing for each partition of its session.
+func TestIncrementalFetchAllocations(t *testing.T) {
+	const partitions, allocationsMax = 500, 30
+	s := newStack(t)
+	topic := s.topic("orders", partitions)
+	indexes := make([]int32, partitions)
+	for i := range indexes {
+		indexes[i] = int32(i)
+	}
+	req := fetchRequest(topic, 0, indexes...)
+	req.SessionEpoch = sessionInitialEpoch
+	fetch := func() int32 {
+		resp, err := s.b.Handle(t.Context(), s.request(req, 12)).Wait(t.Context())
+		if err != nil || resp.(*fetch).use.code != codeNone {
+			t.Fatalf("the fetch in epoch %d has failed: %v", req.SessionEpoch, err)
+		}
+		defer resp.(wire.Releaser).Release()
+		req.SessionEpoch++
+		return resp.(*fetch).sessionID
+	}
+	req.SessionID = fetch()
+	req.Topics, req.MinBytes, req.MaxWaitMillis = nil, 1, 20
+	if got := testing.AllocsPerRun(5, func() { fetch() }); got > allocationsMax {
+		t.Errorf("%v allocations a request, want at most %d", got, allocationsMax)
+	}
+}

@@ -271,6 +271,34 @@ func TestFetchMinBytesThatCannotFit(t *testing.T) {
 	}
 }
 
+// TestFetchOfBacklogIgnoresMinBytes wants more than its partition may return. As in Kafka, that waits only in the
+// newest segment.
+func TestFetchOfBacklogIgnoresMinBytes(t *testing.T) {
+	s := newStack(t)
+	topic := s.topic("orders", 1, "segment.bytes", "1048576")
+	value := string(make([]byte, 400_000)) // Two batches fill a segment.
+	s.fill(topic, 0, 4, value)
+	request := func(offset int64) *kmsg.FetchRequest {
+		req := fetchRequest(topic, offset, 0)
+		req.MaxWaitMillis, req.MinBytes, req.MaxBytes = hourMillis, 2<<20, 50<<20
+		req.Topics[0].Partitions[0].PartitionMaxBytes = 500_000
+		return req
+	}
+	if got := offsetsIn(t, s.fetchOne(request(1), 12).RecordBatches); !equalOffsets(got, 1) {
+		t.Errorf("the older segment returns the batches %v, want 1", got)
+	}
+	response := s.waiting(request(2))
+	select {
+	case <-response:
+		t.Fatal("a fetch from the newest segment has not waited")
+	default:
+	}
+	s.fill(topic, 0, 1, value)
+	if got := offsetsIn(t, (<-response).Topics[0].Partitions[0].RecordBatches); !equalOffsets(got, 2) {
+		t.Errorf("after a new segment has started, the fetch returns the batches %v, want 2", got)
+	}
+}
+
 func TestFetchWaitEnds(t *testing.T) {
 	s := newStack(t)
 	topic := s.topic("orders", 1)

@@ -478,7 +478,7 @@ func TestBannerAndWarnings(t *testing.T) {
 		t.Errorf("the listener on 0.0.0.0 is reported as %s", host)
 	}
 	for _, want := range []string{"ottla v0, cluster " + n.ClusterID(), n.Addrs()[0] + "  A: no encryption, no login\n", "advertised as broker.example.org:" + port,
-		"32 MiB of memory: 8 MiB for active producers, 8 MiB for pending writes, 16 MiB", "24h0m0s", "10000 connections"} {
+		"at most 384 MiB of memory: 360 MiB for active producers, 8 MiB for pending writes, 16 MiB", "24h0m0s", "10000 connections"} {
 		if !strings.Contains(banner.String(), want) {
 			t.Errorf("the banner does not say %q:\n%s", want, &banner)
 		}
