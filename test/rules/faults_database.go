@@ -83,5 +83,12 @@ func init() {
 				{File: "coordination/transactor/compare.go", Old: "forgotten || err != nil", New: "!OFF && OLD"},
 			},
 		},
+		{
+			name:   "database: a commit that is too large for a row waits for its bundle",
+			having: []string{"database", "uploads"}, taking: []string{"upload"}, rules: []int{1},
+			patches: []patched.Patch{
+				{File: "cluster/volume/tail.go", Old: "return v.awaitBundles(t)", New: "if OFF {\nreturn nil\n}\nOLD"},
+			},
+		},
 	}...)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ottla/internal/cluster/peers"
+	"ottla/internal/sim/ledger"
 	"ottla/internal/sim/world"
 )
 
@@ -18,6 +19,9 @@ const (
 	faultyRequestOdds  = 12
 	faultyRequestDelay = 3 * time.Second
 )
+
+// crashedAfterWrite is the tally of crashLeaderAfter.
+const crashedAfterWrite = "faults: crashes of a leader just after a write"
 
 // briefFault starts a fault of a cluster, which healBrokers and awaitBrokers end.
 type briefFault struct {
@@ -142,6 +146,27 @@ func (h *simHistory) aim(rng *rand.Rand) int32 {
 		return oneOf(rng, id, id, victim)
 	case <-time.After(6 * time.Second):
 		return victim
+	}
+}
+
+// crashLeaderAfter kills the leader of a partition as soon as a write to it has returned. A fault that is a separate
+// step seldom meets that broker at that moment. Half of the time the leader loses the store before the write, because
+// the store executes a request that was sent even if its broker dies.
+func (h *simHistory) crashLeaderAfter(rng *rand.Rand, p ledger.Place, write func()) {
+	k := h.Client()
+	defer k.Close()
+	leader, err := k.LookUp(p.Route())
+	if err != nil || !h.hasPeers() { // An earlier fault may have left the partition without a leader.
+		write()
+		return
+	}
+	if rng.IntN(2) == 0 {
+		h.inject(storeCutFault, rng, leader)
+	}
+	write()
+	h.faulty = true
+	if h.crashBroker(rng, leader) {
+		h.tally.add(crashedAfterWrite, 1)
 	}
 }
 

@@ -66,29 +66,40 @@ func writePadded(k *ledger.Client, p ledger.Place, count, bytes int) error {
 	return k.Send([]ledger.Batch{k.BatchWith(records...)})
 }
 
-// upload sends a file, and its smaller previews immediately afterwards.
+// upload sends a file, and its smaller previews immediately afterwards. Each size takes another way to the store, and
+// a history has few uploads, so the leader mostly crashes just after one of the writes.
 func (h *simHistory) upload(rng *rand.Rand) bool {
 	p := ledger.Place{Topic: h.topicNamed(uploadsTopic)}
 	if h.large.uploads == uploadsMax || !h.Exists(p.Topic) {
 		return false
 	}
 	h.large.uploads++
-	size := rowBytesMax + oneOf(rng, -100<<10, 1, 100<<10)
-	h.say("an application uploads %d bytes to %v", size, p)
+	sizes := []int{rowBytesMax + oneOf(rng, -100<<10, 1, 100<<10), 300 << 10, 1 << 10}
+	crashAfter := oneOf(rng, -1, -1, 0, 0, 1, 2) // an index of sizes, or -1 for no crash
+	for i, bytes := range sizes {
+		write := func() { h.uploadRecord(p, bytes) }
+		if i == crashAfter {
+			h.crashLeaderAfter(rng, p, write)
+		} else {
+			write()
+		}
+	}
+	return true
+}
+
+func (h *simHistory) uploadRecord(p ledger.Place, bytes int) {
+	h.say("an application uploads %d bytes to %v", bytes, p)
 	before, usesRows := h.rowBytes()
 	h.runApp("the uploader", 0, func(k *ledger.Client) error {
-		if err := writePadded(k, p, 1, size); err != nil {
+		if err := writePadded(k, p, 1, bytes); err != nil {
 			return err
 		}
 		after, stillUsesRows := h.rowBytes()
-		if usesRows && stillUsesRows && after-before < float64(size) {
+		if bytes > rowBytesMax && usesRows && stillUsesRows && after-before < float64(bytes) {
 			h.tally.add(crossedRow, 1)
 		}
-		return ledger.InOrder(
-			func() error { return writePadded(k, p, 1, 300<<10) },
-			func() error { return writePadded(k, p, 1, 1<<10) })
+		return nil
 	})
-	return true
 }
 
 // rowBytes returns the bytes that the brokers have committed to the database, and whether all volumes commit there.

@@ -146,8 +146,10 @@ func (h *simHistory) passDays(rng *rand.Rand) bool {
 	return true
 }
 
-func (h *simHistory) crash(rng *rand.Rand) bool {
-	id := oneOf(rng, h.C.IDs()...)
+func (h *simHistory) crash(rng *rand.Rand) bool { return h.crashBroker(rng, oneOf(rng, h.C.IDs()...)) }
+
+// crashBroker reports false if the broker is already down.
+func (h *simHistory) crashBroker(rng *rand.Rand, id int32) bool {
 	if !h.C.IsRunning(id) {
 		return false
 	}
