@@ -153,7 +153,7 @@ func (k *Client) Init() error {
 		req.TransactionTimeoutMillis = int32(k.TxnTimeout.Milliseconds())
 		req.ProducerID = k.Pid
 		req.ProducerEpoch = k.Epoch
-		k.Txn = k.L.openTransaction(*k.ID)
+		k.Txn = k.L.openTransaction(*k.ID, k.TxnTimeout)
 	}
 	k.Started = k.L.Now()
 	resp, err := k.Request(to, req)
@@ -340,7 +340,7 @@ func (k *Client) End(to TxnFate) error {
 		return err
 	}
 	k.L.Decide(k.Txn, to)
-	k.Txn = k.L.openTransaction(*k.ID)
+	k.Txn = k.L.openTransaction(*k.ID, k.TxnTimeout)
 	if k.Bumps {
 		r := resp.(*kmsg.EndTxnResponse)
 		k.Pid = r.ProducerID

@@ -214,7 +214,10 @@ func (l *Ledger) CompareUncommitted(p Place, x *Consumed, since time.Time) error
 		mayBeAborted := r.State() != FateCommitted && r.State() != FateOpen
 		copyOmits := r.State() != FateCommitted && !r.Stored.After(since)
 		if r.removable(now) == "" && !copyOmits && (!mayBeAborted || !p.Topic.Compacts) {
-			return RuleVanishes.Broken("%v is lost as uncommitted; the log has the offsets from %d to %d", r, x.Start, x.End)
+			if !p.Topic.Compacts || !l.hasTimedOutLocked(r, x) {
+				return RuleVanishes.Broken("%v is lost as uncommitted; the log has the offsets from %d to %d", r, x.Start, x.End)
+			}
+			excuseUnnoticedAbort.Use()
 		}
 		if r.removable(now) == "" && copyOmits {
 			excuseOmittedAbort.Use()

@@ -35,7 +35,7 @@ func (j *judgedLedger) stored(txn *Change) *Record {
 
 // storedIn enters a transaction with two records.
 func (j *judgedLedger) storedIn(fate TxnFate) (first, second *Record) {
-	txn := j.openTransaction("id")
+	txn := j.openTransaction("id", time.Minute)
 	first, second = j.stored(txn), j.stored(txn)
 	j.Decide(txn, fate)
 	return first, second

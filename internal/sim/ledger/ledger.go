@@ -137,6 +137,8 @@ type Change struct {
 	// ended is when the client learned the outcome. For an unknown outcome it is the end of the next audit at rest,
 	// after which the change must no longer take effect. It is zero until then.
 	ended time.Time
+	// timeout is that of a transaction. It starts with the first write.
+	timeout time.Duration
 	// Excused is set if a reported loss covers the change. It may then have taken effect in part.
 	Excused bool
 	excuse  *Excuse // why, or nil if a test has set Excused itself
@@ -157,9 +159,12 @@ func (l *Ledger) sendLocked(to world.Route) *Change {
 	return change
 }
 
-func (l *Ledger) openTransaction(id string) *Change {
+func (l *Ledger) openTransaction(id string, timeout time.Duration) *Change {
 	txn := l.Send(world.ToTransaction(id))
-	l.Decide(txn, FateOpen)
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	txn.timeout = timeout
+	l.decideLocked(txn, FateOpen)
 	return txn
 }
 
