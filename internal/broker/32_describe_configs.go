@@ -105,13 +105,18 @@ func (b *Broker) configOf(r *wire.Request, typ catalog.ResourceType, name string
 	return nil, catalog.Refuse(catalog.ErrInvalidRequest, "Unsupported resource type: %d", typ)
 }
 
-// topicConfig describes a topic. Pins are reported as the topic's own settings where version 0.6 depends on that:
+// topicConfig describes a topic. A copy gets the retention that the cluster applies, not that of this broker alone.
+//
+// Pins are reported as the topic's own settings where version 0.6 depends on that:
 //
 //   - When it restores a topic, it copies no other settings, so its own retention would replace a pinned one.
 //   - As the controller, it lifts a protection if a request unsets only the key "protected". A tool that unsets the
 //     keys that it does not know sends just that, unless it sees the pins too.
 func (b *Broker) topicConfig(r *wire.Request, name string) ([]catalog.ConfigEntry, error) {
 	entries, err := b.o.Catalog.TopicConfig(name)
+	if r.ClientID == migrate.ClientID {
+		b.o.Catalog.ApplyPeers(entries)
+	}
 	olderController := b.o.Cluster != nil && !b.layout().MarksPins
 	if r.ClientID != migrate.ClientID && !olderController {
 		return entries, err

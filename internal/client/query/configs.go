@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/configkey"
@@ -47,7 +48,7 @@ type Config struct {
 // Configs returns the whole configuration of a resource, sorted by key.
 func (c *Client) Configs(ctx context.Context, r Resource) (out []Config, err error) {
 	err = Retry(ctx, func() error {
-		found, errs, err := c.describeConfigs(ctx, r.Kind, []string{r.Name}, nil)
+		found, errs, err := describeConfigs(ctx, c.raw, r.Kind, []string{r.Name}, nil)
 		out = found[r.Name]
 		if err != nil {
 			return err
@@ -65,13 +66,28 @@ func (c *Client) TopicConfigs(
 		return nil, nil, nil
 	}
 	distinct := slices.Compact(slices.Sorted(slices.Values(topics)))
-	return c.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, distinct, nil)
+	return describeConfigs(ctx, c.raw, kmsg.ConfigResourceTypeTopic, distinct, nil)
+}
+
+// TopicConfigsAt is like TopicConfigs, for some keys of distinct topics. The inherited values are those of one broker.
+func (c *Client) TopicConfigsAt(
+	ctx context.Context, broker int32, topics, keys []string,
+) (out map[string][]Config, errs map[string]error, err error) {
+	return describeConfigs(ctx, reconnecting{c.raw.Broker(int(broker))}, kmsg.ConfigResourceTypeTopic, topics, keys)
+}
+
+// reconnecting is a broker whose requests are retried if the connection fails.
+type reconnecting struct{ broker *kgo.Broker }
+
+// Request implements kmsg.Requestor.
+func (r reconnecting) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return r.broker.RetriableRequest(ctx, req)
 }
 
 // TopicsWith returns those of one or more distinct topics that have a boolean key set to true. It omits the topics
 // whose settings cannot be read.
 func (c *Client) TopicsWith(ctx context.Context, key string, topics []string) (map[string]bool, error) {
-	configs, _, err := c.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, topics, []string{key})
+	configs, _, err := describeConfigs(ctx, c.raw, kmsg.ConfigResourceTypeTopic, topics, []string{key})
 	found := map[string]bool{}
 	for topic, values := range configs {
 		if isTrue(values, key) {
@@ -85,19 +101,19 @@ func (c *Client) TopicsWith(ctx context.Context, key string, topics []string) (m
 func (c *Client) GroupConfigs(
 	ctx context.Context, groups []string,
 ) (out map[string][]Config, errs map[string]error, err error) {
-	return c.describeConfigs(ctx, kmsg.ConfigResourceTypeGroupConfig, groups, nil)
+	return describeConfigs(ctx, c.raw, kmsg.ConfigResourceTypeGroupConfig, groups, nil)
 }
 
 // BrokerConfigs is like TopicConfigs, for some keys of distinct brokers. The name of a broker is its id.
 func (c *Client) BrokerConfigs(
 	ctx context.Context, brokers, keys []string,
 ) (out map[string][]Config, errs map[string]error, err error) {
-	return c.describeConfigs(ctx, kmsg.ConfigResourceTypeBroker, brokers, keys)
+	return describeConfigs(ctx, c.raw, kmsg.ConfigResourceTypeBroker, brokers, keys)
 }
 
 // describeConfigs returns the given keys of each resource, or all if keys is nil.
-func (c *Client) describeConfigs(
-	ctx context.Context, kind kmsg.ConfigResourceType, names, keys []string,
+func describeConfigs(
+	ctx context.Context, to kmsg.Requestor, kind kmsg.ConfigResourceType, names, keys []string,
 ) (map[string][]Config, map[string]error, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.IncludeSynonyms = true
@@ -111,7 +127,7 @@ func (c *Client) describeConfigs(
 		})
 		errs[name] = errNotInResponse
 	}
-	resp, err := req.RequestWith(ctx, c.raw)
+	resp, err := req.RequestWith(ctx, to)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -49,7 +49,7 @@ func (c *Client) Keepings(ctx context.Context, topics []string) (out map[string]
 	keys := []string{"cleanup.policy", "retention.ms", "retention.bytes"}
 	out = map[string]*Keeping{}
 	for batch := range slices.Chunk(topics, keepingsBatch) {
-		configs, errs, err := c.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, batch, keys)
+		configs, errs, err := describeConfigs(ctx, c.raw, kmsg.ConfigResourceTypeTopic, batch, keys)
 		if err != nil {
 			return out, err
 		}

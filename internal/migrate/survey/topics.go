@@ -65,7 +65,8 @@ func contains(names []string, name string) bool {
 	return found
 }
 
-// Topics returns an entry for each name.
+// Topics returns an entry for each name. If the brokers differ in a default that removes records, a topic inherits the
+// value that removes least.
 func (s *Source) Topics(ctx context.Context, names []string) (map[string]Topic, error) {
 	out := make(map[string]Topic, len(names))
 	err := s.eachBatch(ctx, names, func(topics []*query.Topic) error {
@@ -84,6 +85,7 @@ func (s *Source) Topics(ctx context.Context, names []string) (map[string]Topic, 
 	if err != nil {
 		return nil, err
 	}
+	s.inheritSafest(ctx, out)
 	return out, nil
 }
 

@@ -234,12 +234,14 @@ func (a *agreement) self() *member.Entry {
 	return &member.Entry{ID: a.id, Settings: a.process.settings, Listeners: addressesOf(a.process.clients)}
 }
 
-// compare updates the list of differences, and logs its changes.
+// compare updates the list of differences, and logs its changes. It also gives the catalog the defaults of the other
+// brokers, which catalog.Catalog.ApplyPeers needs. While those are unknown, the last known ones remain.
 func (a *agreement) compare() {
 	c := a.catalog.Load()
 	if c == nil {
 		return
 	}
+	Roster(a.roster).RestrictRemoval(c)
 	found, current := a.find(c)
 	if current {
 		a.lastRead = time.Now()

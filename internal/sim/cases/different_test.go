@@ -16,6 +16,7 @@ import (
 	"ottla/internal/cluster/member"
 	"ottla/internal/node/membership"
 	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/migrate"
 	"ottla/internal/sim/fixture"
 	"ottla/internal/sim/world"
 )
@@ -152,6 +153,31 @@ func TestEachSettingHoldsBackRemoval(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A copy cannot query a stopped broker, whose retention the cluster still applies.
+func TestCopyIsToldTheRetentionOfAStoppedBroker(t *testing.T) {
+	withStandby(t, []string{"log.retention.ms=3600000"}, func(c *world.Cluster, r *removable) {
+		c.Stop(2)
+		world.Elapse(30 * time.Second)
+		r.k.Must(world.ToBroker(1), world.MetadataRequest()) // opens the connection
+		for _, want := range []struct{ clientID, topic, millis string }{
+			{migrate.ClientID, "old", "3600000"}, {migrate.ClientID, "brief", "1000"}, {"tool", "old", "60000"},
+		} {
+			client := world.RawClient(r.k.Conns[1])
+			client.ClientID = want.clientID
+			responses, err := client.Pipeline(&kmsg.DescribeConfigsRequest{Version: 4,
+				Resources: []kmsg.DescribeConfigsRequestResource{{
+					ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: want.topic, ConfigNames: []string{"retention.ms"},
+				}}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := *responses[0].(*kmsg.DescribeConfigsResponse).Resources[0].Configs[0].Value; got != want.millis {
+				t.Errorf("got retention.ms=%s, want %+v", got, want)
+			}
+		}
+	})
 }
 
 func TestStoppedBrokerHoldsBackRemoval(t *testing.T) {

@@ -85,6 +85,23 @@ func (c *Catalog) SetPeers(peers []Peer) {
 	}
 }
 
+// ApplyPeers changes the inherited values in the description of a topic to those that all brokers of the last SetPeers
+// permit. A copy of the topic needs them, because it cannot query a broker that is stopped.
+func (c *Catalog) ApplyPeers(entries []ConfigEntry) {
+	for i := range entries {
+		e := &entries[i]
+		if e.Source == SourceTopic || e.Pinned || !slices.Contains(removalKeys, e.Name) {
+			continue
+		}
+		safest := configkey.Safer(e.Name, c.safestDefault(e.Name), e.Value)
+		if safest != e.Value {
+			e.Value = safest
+			e.Source = SourceDefaultBroker
+			e.Default = false
+		}
+	}
+}
+
 // restrict changes the settings of a topic so that they remove nothing that a broker with these defaults would keep.
 func (r removal) restrict(s *partition.Settings, overrides map[string]string) {
 	value := func(name string) string {

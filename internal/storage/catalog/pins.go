@@ -48,7 +48,7 @@ func (c *Catalog) pinned(overrides map[string]string) map[string]string {
 		if _, own := out[key]; own {
 			continue
 		}
-		if g := guardOf(key); g.affects != nil && !g.affects(c.valuesOf(out).settings().Log) {
+		if !affects(key, c.valuesOf(out).settings().Log) {
 			continue
 		}
 		out[key] = c.safestDefault(key)
@@ -69,7 +69,7 @@ func (c *Catalog) safestDefault(key string) string {
 		text, compared := p.values[key]
 		peerValue, err := parseTopicValue(k, key, text)
 		if compared && err == nil {
-			value = guardOf(key).safer(peerValue, value)
+			value = configkey.Safer(key, peerValue, value)
 		}
 	}
 	value, _ = k.Type.Parse(strings.TrimSpace(value))
@@ -90,7 +90,7 @@ func (c *Catalog) keepPins(current, next map[string]string, r *ResourceChange) (
 		keep := isPin(current, key) && !r.lists(key)
 		if unmarked && own && !remains {
 			inherited := c.safestDefault(key)
-			removesSooner := guardOf(key).safer(value, inherited) != inherited
+			removesSooner := configkey.Safer(key, value, inherited) != inherited
 			keep = !r.lists(key) || (removesSooner && isProtected(next))
 		}
 		if keep {

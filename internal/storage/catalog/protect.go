@@ -2,9 +2,7 @@ package catalog
 
 import (
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -29,71 +27,22 @@ func isProtected(overrides map[string]string) bool { return isTrue(overrides[Pro
 
 func isTrue(text string) bool { return strings.EqualFold(strings.TrimSpace(text), "true") }
 
-// guard is the rule for the topic keys that remove records in one way.
-type guard struct {
-	// safer returns a value that keeps each record at least as long as both a and b do. It returns b if b does.
-	safer func(a, b string) string
-	// affects reports whether the key has an effect on a log. nil means always. A change that a protected topic accepts
-	// can only turn the result from true to false.
-	affects func(*seglog.Config) bool
-}
-
-var guards = map[configkey.Removal]guard{
-	configkey.ByPolicy:    {safer: commonPolicy},
-	configkey.ByLimit:     {safer: higherLimit},
-	configkey.ByCleaning:  {safer: higherLimit, affects: compacts},
-	configkey.ByRolling:   {safer: higherLimit, affects: removes},
-	configkey.ByJitter:    {safer: lowerLimit, affects: removes},
-	configkey.ByTimestamp: {safer: brokersClock, affects: removes},
+// affects reports whether a guarded key has an effect on a log. A change that a protected topic accepts can only turn
+// the result from true to false.
+func affects(key string, log *seglog.Config) bool {
+	switch configkey.Topic.Find(key).Removes {
+	case configkey.ByPolicy, configkey.ByLimit:
+		return true
+	case configkey.ByCleaning:
+		return log.Compact
+	default:
+		return log.Compact || log.RetentionMillis >= 0 || log.RetentionBytes >= 0
+	}
 }
 
 // guardedKeys are the keys that can remove records, and that a topic can inherit. Of the others, internal.segment.bytes
 // is checked as the segment.bytes that it replaces, and remote.storage.enable has no effect.
 var guardedKeys = configkey.Topic.Names(func(k *configkey.Key) bool { return k.Removes != 0 && k.Defaults != nil })
-
-func guardOf(key string) guard { return guards[configkey.Topic.Find(key).Removes] }
-
-func compacts(c *seglog.Config) bool { return c.Compact }
-
-func removes(c *seglog.Config) bool {
-	return c.Compact || c.RetentionMillis >= 0 || c.RetentionBytes >= 0
-}
-
-// limitOf returns infinity for a negative value, which means no limit.
-func limitOf(value string) float64 {
-	if n, err := strconv.ParseFloat(value, 64); err == nil && n >= 0 {
-		return n
-	}
-	return math.Inf(1)
-}
-
-func higherLimit(a, b string) string {
-	if limitOf(a) > limitOf(b) {
-		return a
-	}
-	return b
-}
-
-func lowerLimit(a, b string) string {
-	if limitOf(a) < limitOf(b) {
-		return a
-	}
-	return b
-}
-
-func commonPolicy(a, b string) string {
-	inA := configkey.SplitList(a)
-	onlyInB := func(policy string) bool { return !slices.Contains(inA, policy) }
-	return strings.Join(slices.DeleteFunc(configkey.SplitList(b), onlyInB), ",")
-}
-
-// brokersClock prefers LogAppendTime, because a record with its producer's timestamp can expire on arrival.
-func brokersClock(a, b string) string {
-	if a == "LogAppendTime" {
-		return a
-	}
-	return b
-}
 
 // initialConfig returns the settings that are stored for a new topic with checked overrides.
 func (c *Catalog) initialConfig(overrides map[string]string) map[string]string {
@@ -124,9 +73,8 @@ func (c *Catalog) guardAlteration(t *topicState, r *ResourceChange, settings []s
 	to := c.valuesOf(c.effective(t.name, after))
 	log := to.settings().Log
 	for _, key := range guardedKeys {
-		g := guardOf(key)
-		keepsRecords := g.safer(from[key], to[key]) == to[key]
-		if keepsRecords || (g.affects != nil && !g.affects(log)) {
+		keepsRecords := configkey.Safer(key, from[key], to[key]) == to[key]
+		if keepsRecords || !affects(key, log) {
 			continue
 		}
 		effect := fmt.Sprintf("changing %s from %q to %q can remove records sooner", key, from[key], to[key])
