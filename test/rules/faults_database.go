@@ -84,8 +84,9 @@ func init() {
 			},
 		},
 		{
+			// Mostly the producer's next batch is out of order, which breaks rule 6 before an audit finds the loss.
 			name:   "database: a commit that is too large for a row waits for its bundle",
-			having: []string{"database", "uploads"}, taking: []string{"upload"}, rules: []int{1},
+			having: []string{"database", "uploads"}, taking: []string{"upload"}, rules: []int{1, 6},
 			patches: []patched.Patch{
 				{File: "cluster/volume/tail.go", Old: "return v.awaitBundles(t)", New: "if OFF {\nreturn nil\n}\nOLD"},
 			},
