@@ -133,23 +133,34 @@ func (c *Client) Topics(ctx context.Context, names ...string) ([]*Topic, error) 
 	return c.topics(ctx, names, false)
 }
 
+// ClusterWith is like Topics, and also returns the brokers of the same response.
+func (c *Client) ClusterWith(ctx context.Context, names ...string) (*Cluster, error) {
+	return c.clusterWith(ctx, names, false)
+}
+
 func (c *Client) topics(ctx context.Context, names []string, cached bool) ([]*Topic, error) {
+	cluster, err := c.clusterWith(ctx, names, cached)
+	if err != nil {
+		return nil, err
+	}
+	return cluster.Topics, nil
+}
+
+func (c *Client) clusterWith(ctx context.Context, names []string, cached bool) (*Cluster, error) {
 	var requested []kmsg.MetadataRequestTopic
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		requested = append(requested, kmsg.MetadataRequestTopic{Topic: &name})
 	}
 	cluster, err := c.metadata(ctx, requested, cached && !slices.Contains(names, "")) // the cache rejects an empty name
-	if err != nil {
-		return nil, err
-	} else if len(names) == 0 {
-		return cluster.Topics, nil
+	if err != nil || len(names) == 0 {
+		return cluster, err
 	}
 	found := byName(cluster.Topics)
-	out := make([]*Topic, len(names))
+	cluster.Topics = make([]*Topic, len(names))
 	for i, name := range names {
-		out[i] = cmp.Or(found[name], &Topic{Name: name, Err: kerr.UnknownTopicOrPartition})
+		cluster.Topics[i] = cmp.Or(found[name], &Topic{Name: name, Err: kerr.UnknownTopicOrPartition})
 	}
-	return out, nil
+	return cluster, nil
 }
 
 // metadata sends a Metadata request. It avoids kadm, whose maps take several times as much memory for 100,000

@@ -34,15 +34,14 @@ type sharedDefault struct {
 
 // inheritSafest replaces the inherited values of removalKeys by those that remove least. It sets ConfigErr of a topic
 // that inherits a key whose value on some broker is unknown.
-func (s *Source) inheritSafest(ctx context.Context, topics map[string]Topic) {
-	defaults := s.sharedDefaults(ctx, topics)
+func inheritSafest(topics map[string]Topic, defaults map[string]sharedDefault) {
 	for name, t := range topics {
 		for _, key := range removalKeys {
 			value, inherits := t.Inherited[key]
-			shared, compared := defaults[key]
-			if !inherits || !compared {
+			if !inherits {
 				continue
 			}
+			shared := defaults[key]
 			if shared.err != nil {
 				t = Topic{ID: t.ID, Partitions: t.Partitions, HighestEpoch: t.HighestEpoch, ConfigErr: shared.err}
 				break
@@ -56,31 +55,22 @@ func (s *Source) inheritSafest(ctx context.Context, topics map[string]Topic) {
 	}
 }
 
-// sharedDefaults returns an entry for each of removalKeys that a topic inherits, or none if there is only one broker.
-func (s *Source) sharedDefaults(ctx context.Context, topics map[string]Topic) map[string]sharedDefault {
-	samples := samplesOf(topics)
+// sharedDefaults returns an entry for each key of samples.
+func (s *Source) sharedDefaults(
+	ctx context.Context, brokers []kmsg.MetadataResponseBroker, samples map[string][]string,
+) map[string]sharedDefault {
 	if len(samples) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, defaultsTimeout)
 	defer cancel()
-	out := map[string]sharedDefault{}
-	cluster, err := s.query.Brokers(ctx)
-	if err != nil {
-		for key := range samples {
-			out[key] = sharedDefault{err: failed("list the source's brokers", err)}
-		}
-		return out
-	}
-	if len(cluster.Brokers) == 1 {
-		return nil
-	}
-	byBroker := make([]map[string]sharedDefault, len(cluster.Brokers))
+	byBroker := make([]map[string]sharedDefault, len(brokers))
 	var requests sync.WaitGroup
-	for i, b := range cluster.Brokers {
+	for i, b := range brokers {
 		requests.Go(func() { byBroker[i] = s.defaultsAt(ctx, b.NodeID, samples) })
 	}
 	requests.Wait()
+	out := map[string]sharedDefault{}
 	for _, defaults := range byBroker {
 		for key, d := range defaults {
 			if earlier, found := out[key]; found {

@@ -38,18 +38,23 @@ const batchesMax = 10
 
 // eachBatch calls do with the metadata of the topics, a limited number at a time.
 func (s *Source) eachBatch(ctx context.Context, names []string, do func([]*query.Topic) error) error {
+	return s.eachResponse(ctx, names, func(cluster *query.Cluster) error { return do(cluster.Topics) })
+}
+
+// eachResponse is like eachBatch, for a caller that also needs the brokers.
+func (s *Source) eachResponse(ctx context.Context, names []string, do func(*query.Cluster) error) error {
 	size := max(namesPerRequest, (len(names)+batchesMax-1)/batchesMax)
 	for batch := range slices.Chunk(sorted(names), size) {
-		topics, err := s.query.Topics(ctx, batch...)
+		cluster, err := s.query.ClusterWith(ctx, batch...)
 		if err != nil {
 			return Explain(err)
 		}
-		for _, t := range topics {
+		for _, t := range cluster.Topics {
 			if t.Err == nil && len(t.Partitions) == 0 {
 				t.Err = kerr.LeaderNotAvailable
 			}
 		}
-		if err := do(topics); err != nil {
+		if err := do(cluster); err != nil {
 			return Explain(err)
 		}
 	}
@@ -69,15 +74,17 @@ func contains(names []string, name string) bool {
 // value that removes least.
 func (s *Source) Topics(ctx context.Context, names []string) (map[string]Topic, error) {
 	out := make(map[string]Topic, len(names))
-	err := s.eachBatch(ctx, names, func(topics []*query.Topic) error {
+	var brokers []kmsg.MetadataResponseBroker
+	err := s.eachResponse(ctx, names, func(cluster *query.Cluster) error {
+		brokers = cluster.Brokers
 		var existing []string
-		for _, t := range topics {
+		for _, t := range cluster.Topics {
 			if t.Err == nil {
 				existing = append(existing, t.Name)
 			}
 		}
 		configs, errs, err := s.query.TopicConfigs(ctx, existing...)
-		for _, t := range topics {
+		for _, t := range cluster.Topics {
 			out[t.Name] = newTopic(t, configs[t.Name], errs[t.Name])
 		}
 		return err
@@ -85,7 +92,9 @@ func (s *Source) Topics(ctx context.Context, names []string) (map[string]Topic, 
 	if err != nil {
 		return nil, err
 	}
-	s.inheritSafest(ctx, out)
+	if len(brokers) > 1 {
+		inheritSafest(out, s.sharedDefaults(ctx, brokers, samplesOf(out)))
+	}
 	return out, nil
 }
 
