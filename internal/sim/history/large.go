@@ -26,8 +26,12 @@ const (
 	crossedLetters = "limits: rejections too large for one batch of dead letters"
 )
 
-// largeRecords counts the steps that have written some.
-type largeRecords struct{ uploads, jobs int }
+// largeRecords is the state of the steps that write some.
+type largeRecords struct {
+	uploads, jobs int // the steps so far
+	// mayCrash is false while a step of another feature lets the applications work, because that expects no fault.
+	mayCrash bool
+}
 
 func init() {
 	addFeature(historyFeature{
@@ -43,7 +47,8 @@ func init() {
 				Settings:   map[string]string{"max.message.bytes": strconv.Itoa(2 * rowBytesMax)},
 			})
 		},
-		steps: []historyStep{{name: "upload", kind: byApplication, weight: 2, do: (*simHistory).upload}},
+		before: func(h *simHistory, feature string) { h.large.mayCrash = feature == "uploads" },
+		steps:  []historyStep{{name: "upload", kind: byApplication, weight: 2, do: (*simHistory).upload}},
 	})
 	addFeature(historyFeature{
 		name:   "large jobs",
@@ -78,7 +83,7 @@ func (h *simHistory) upload(rng *rand.Rand) bool {
 	crashAfter := oneOf(rng, -1, -1, 0, 0, 1, 2) // an index of sizes, or -1 for no crash
 	for i, bytes := range sizes {
 		write := func() { h.uploadRecord(p, bytes) }
-		if i == crashAfter {
+		if i == crashAfter && h.large.mayCrash {
 			h.crashLeaderAfter(rng, p, write)
 		} else {
 			write()

@@ -240,7 +240,7 @@ func (h *simHistory) workOnJobs(rng *rand.Rand) bool {
 	return true
 }
 
-// competeStep is the one step of an application that starts a fault.
+// competeStep is the one step of an application that starts a fault even within a step of another feature.
 const competeStep = "compete during a fault"
 
 // lossFreeFaults are the features whose faults lose nothing that was acknowledged. So clients may run through them.
