@@ -27,8 +27,7 @@ func (b *bench) bucketReadsSection() section {
 			Name:    bucketReadsName,
 			Title:   "Consume from a cluster",
 			Metrics: []results.Metric{throughput, cpuGigabyte},
-			About: "The consumers of the table above read 1 GB in batches of 16 KiB. *Ottla, bucket* is a cluster of one broker, which verifies the checksums of its local copy. " +
-				"For the last row, it starts anew with an empty copy, and reads [the benchmark's bucket](#method-for-clusters).",
+			About:   "The consumers of the table above read 1 GB in batches of 16 KiB. *Ottla, bucket* is a cluster of one broker, which verifies the checksums of its local copy. For the last row, it starts anew with an empty copy, and reads [the benchmark's bucket](#method-for-clusters).",
 		},
 		brokers: asShipped,
 		rows:    []row{{name: localCopyRow, load: b.fetchLean(w)}},
@@ -67,7 +66,9 @@ func (b *bench) readBucket(ctx context.Context, r *rig, w workload) error {
 		k = bed.Attach(results.OttlaBucket, broker)
 		for _, name := range []string{coldBucketRow, localCopyRow} {
 			w.cold = name == coldBucketRow
-			read := func(ctx context.Context, k *bed.Broker) (results.Sample, error) { return b.readLean(ctx, k, topic, w) }
+			read := func(ctx context.Context, k *bed.Broker) (results.Sample, error) {
+				return b.readLean(ctx, k, topic, w)
+			}
 			b.record(ctx, bucketReadsName, row{name: name, load: read}, k, round)
 		}
 	}

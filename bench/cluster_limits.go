@@ -13,6 +13,8 @@ const (
 	commitRateMax = 10
 	// windowBytes is what a default Java producer has in flight for each partition: five batches of 16 records.
 	windowBytes = 5 * 16 * 1000
+	// tunedWindowBytes is what the tuned one has in flight to each broker: five requests of max.request.size.
+	tunedWindowBytes = 5 * mib
 )
 
 // tally is the measurement of one load on one system.
@@ -85,15 +87,20 @@ func (r tally) describe(l clusterLoad) string {
 func (s *system) rateLimit(l clusterLoad, round tally) float64 {
 	switch {
 	case round.InsertSeconds > 0:
-		return 1 / round.InsertSeconds
+		return 1 / (float64(l.commits) * round.InsertSeconds)
 	case s.name != onBucket || s.delays.Put <= 0:
 		return 0
-	case l.single:
+	case l.commits == 1:
 		return 1 / s.delays.Put.Seconds()
-	case l.operation != "" || l.settings != "":
+	case l.commits > 1:
+		return commitRateMax / float64(l.commits)
+	case l.operation != "":
 		return 0
 	}
 	window := l.partitions * windowBytes
+	if l.settings == tunedProducer {
+		window = clusterBrokers * tunedWindowBytes
+	}
 	object := window / min(l.partitions, clusterBrokers) // Each volume uploads its part.
 	put := s.delays.Put + s.delays.PutPerMiB*time.Duration(object)/mib
 	return float64(window) / 1e6 / put.Seconds()

@@ -46,7 +46,7 @@ func TestLimits(t *testing.T) {
 
 func TestBucketLimits(t *testing.T) {
 	s := &system{name: onBucket, rig: &rig{options: options{delays: delayed.S3()}}}
-	want := map[string]float64{"java-1": 1.57, "java-12": 17.89, "send": 20, "offset": 20}
+	want := map[string]float64{"java-1": 1.57, "java-12": 17.89, "java-tuned": 142.99, "send": 20, "offset": 20, "spread": 1.43}
 	for _, l := range clusterLoads {
 		if got := s.rateLimit(l, tally{}); math.Abs(got-want[l.name]) > 0.01 {
 			t.Errorf("%s has the limit %.2f, want %.2f", l.name, got, want[l.name])

@@ -47,21 +47,25 @@ type clusterLoad struct {
 	name, title, unit string
 	partitions        int
 	operation         string // of client.py; empty for the Java producer
-	single            bool   // a unit is one acknowledgement
+	commits           int    // how many commits a unit needs, one after the other; 0 if that is not known
 	settings          string // of the Java producer, separated by spaces
 }
+
+// spreadCommits is for the 34 partitions of the busiest broker. An idempotent librdkafka has five requests in flight,
+// each for one partition.
+const spreadCommits = 7
 
 // tunedProducer has the settings of docs/cluster/tune-clients.md.
 const tunedProducer = "batch.size=1000000 linger.ms=50"
 
 var clusterLoads = []clusterLoad{
-	{"java-1", "Java producer, 1 partition", "MB", 1, "", false, ""},
-	{"java-12", javaRow, "MB", 12, "", false, ""},
-	{"java-tuned", tunedRow, "MB", 12, "", false, tunedProducer},
-	{"send", sendRow, "record", 1, "send", true, ""},
-	{"spread", "A record to each of 100 partitions", "round", 100, "send", false, ""},
-	{"offset", "Commit an offset and wait", "commit", 1, "commit", true, ""},
-	{"transaction", "Transactions on 12 partitions with an offset", "transaction", 12, "transact", false, ""},
+	{"java-1", "Java producer, 1 partition", "MB", 1, "", 0, ""},
+	{"java-12", javaRow, "MB", 12, "", 0, ""},
+	{"java-tuned", tunedRow, "MB", 12, "", 0, tunedProducer},
+	{"send", sendRow, "record", 1, "send", 1, ""},
+	{"spread", "A record to each of 100 partitions", "round", 100, "send", spreadCommits, ""},
+	{"offset", "Commit an offset and wait", "commit", 1, "commit", 1, ""},
+	{"transaction", "Transactions on 12 partitions with an offset", "transaction", 12, "transact", 0, ""},
 }
 
 func clusterRows() (names []string) {
@@ -177,7 +181,7 @@ func (s *system) runClient(ctx context.Context, cmd *exec.Cmd, l clusterLoad) (r
 	var samples []results.Sample
 	for err == nil && len(samples) < s.rounds {
 		var round tally
-		if s.database != nil && l.single {
+		if s.database != nil && l.commits > 0 {
 			round, err = s.measureInTurns(ctx, out)
 		} else {
 			var end snapshot

@@ -25,9 +25,9 @@ const (
 )
 
 var (
-	fetchCPU   = results.Metric{Name: "fetch-cpu", Title: "processor time of a fetch", Unit: "ms", Better: results.Lower}
+	fetchCPU   = results.Metric{Name: "fetch-cpu", Title: "a fetch, processor time", Unit: "ms", Better: results.Lower}
 	killedTime = results.Metric{Name: "killed", Title: "restart after kill -9", Unit: "s", Better: results.Lower}
-	killedCPU  = results.Metric{Name: "killed-cpu", Title: "its processor time", Unit: "s", Better: results.Lower}
+	killedCPU  = results.Metric{Name: "killed-cpu", Title: "restart, processor time", Unit: "s", Better: results.Lower}
 )
 
 // crowdedSection returns the section on a broker with many partitions that all have records.
@@ -37,8 +37,7 @@ func (b *bench) crowdedSection() section {
 			Name:    crowdedName,
 			Title:   "Many partitions with records",
 			Metrics: []results.Metric{fetchCPU, killedTime, killedCPU},
-			About: "The partitions get 1 GB. A consumer then follows all of them in a fetch session, and each fetch returns one new record; its time includes that write. " +
-				"Then the broker is killed. The restart ends when a client has the end offset of each partition.",
+			About:   "The partitions get 1 GB. A consumer then follows all of them in a fetch session, and each fetch returns one new record; its time includes that write. Then the broker is killed. The restart ends when a client has the end offset of each partition.",
 		},
 		brokers: asShipped,
 		fresh:   true,
@@ -53,7 +52,7 @@ func (b *bench) crowded(ctx context.Context, k *bed.Broker) (s results.Sample, e
 	if err != nil {
 		return s, err
 	}
-	if err := cmp.Or(k.CreateTopic(ctx, topic, partitions), awaitEnds(ctx, k, topic, partitions)); err != nil {
+	if err := createReady(ctx, k, topic, partitions); err != nil {
 		return s, err
 	}
 	if err := sendTimes(ctx, k.Addr, produceRequest(topic, partitions, records), crowdedBatches); err != nil {

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
@@ -37,8 +36,7 @@ func (b *bench) demandingSection() section {
 			Name:    demandingName,
 			Title:   "Demanding clients",
 			Metrics: []results.Metric{throughput, rate, cpuGigabyte, cpuEach},
-			About: "A large batch holds 4 MB of JSON, which counts as its size. Each of the many producers writes one small batch to every partition, in a random order. " +
-				"The consumer reads closed segments of one partition, and may get 1 MiB at a time. Ottla has a memory limit of 1 GiB, the size of Kafka's heap.",
+			About:   "A large batch holds 4 MB of JSON, which counts as its size. Each of the many producers writes one small batch to every partition, in a random order. The consumer reads closed segments of one partition, and may get 1 MiB at a time. Ottla has a memory limit of 1 GiB, the size of Kafka's heap.",
 		},
 		brokers: asShipped,
 		options: bed.Options{Config: []string{"memory.limit.bytes=1073741824"}},
@@ -65,7 +63,8 @@ func eventBatch(codec int8, records int) ([]byte, error) {
 		}
 		recs[i] = batch.Record{Timestamp: time.Now().UnixMilli(), Value: append(event[:eventBytes-2], `"}`...)}
 	}
-	return batch.Build(nil, batch.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LeaderEpoch: -1}, codec, recs)
+	h := batch.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LeaderEpoch: -1}
+	return batch.Build(nil, h, codec, recs)
 }
 
 // produceRequest returns a request with the same batch for the first partitions of a topic.
@@ -194,7 +193,7 @@ type fleet struct {
 
 func newFleet(ctx context.Context, k *bed.Broker, producers int) (*fleet, error) {
 	f := &fleet{topic: fmt.Sprint("fleet-", producers)}
-	if err := errors.Join(k.CreateTopic(ctx, f.topic, fleetPartitions), awaitEnds(ctx, k, f.topic, fleetPartitions)); err != nil {
+	if err := createReady(ctx, k, f.topic, fleetPartitions); err != nil {
 		return nil, err
 	}
 	err := withConn(ctx, []string{k.Addr}, func(c *conn) error {
@@ -219,7 +218,8 @@ func (f *fleet) write(ctx context.Context, k *bed.Broker, more func() bool) erro
 		if !more() {
 			return nil, nil
 		}
-		round, i := f.sent/len(f.ids), f.sent%len(f.ids)
+		round := f.sent / len(f.ids)
+		i := f.sent % len(f.ids)
 		if i == 0 {
 			rand.Shuffle(len(f.ids), func(a, b int) { f.ids[a], f.ids[b] = f.ids[b], f.ids[a] })
 		}
@@ -301,6 +301,14 @@ func (b *bench) backlogWithMinBytes() load {
 		}
 		return last.since(first, workload{recordBytes: eventBytes}), nil
 	}
+}
+
+// createReady creates a topic, and calls awaitEnds.
+func createReady(ctx context.Context, k *bed.Broker, topic string, partitions int) error {
+	if err := k.CreateTopic(ctx, topic, partitions); err != nil {
+		return err
+	}
+	return awaitEnds(ctx, k, topic, partitions)
 }
 
 // awaitEnds waits until each partition of a topic reports its end offset, and so is ready for requests.

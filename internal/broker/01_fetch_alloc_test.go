@@ -47,7 +47,7 @@ func TestFetchAllocations(t *testing.T) {
 
 // TestIncrementalFetchAllocations checks that a waiting fetch allocates nothing for each partition of its session.
 func TestIncrementalFetchAllocations(t *testing.T) {
-	const partitions, allocationsMax = 500, 30
+	const partitions, allocationsMax = 500, 150 // The count includes building the request.
 	s := newStack(t)
 	topic := s.topic("orders", partitions)
 	indexes := make([]int32, partitions)

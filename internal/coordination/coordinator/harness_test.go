@@ -183,7 +183,7 @@ func openWorld(fs disk.FS, o worldOptions) (w *world, err error) {
 	if w.logs, err = seglog.OpenStore(seglog.Options{FS: fs, Dir: w.o.dir, FreeBytesMin: -1, JournalBytes: 16 << 10, Metrics: w.m.Log}); err != nil {
 		return w, err
 	}
-	shares := pidstore.Split(1 << 20, 1)
+	shares := pidstore.Split(1<<20, 1)
 	if w.cold, err = openCold(fs, filepath.Join(w.o.dir, "producers"), shares.ColdBytes, w.m.Cold); err != nil {
 		return w, err
 	}

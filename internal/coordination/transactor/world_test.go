@@ -85,7 +85,7 @@ func (w *world) open(issued *blocks) (_ *world, err error) {
 	if w.logs, err = seglog.OpenStore(seglog.Options{FS: w.fs, Dir: "/d", FreeBytesMin: -1, JournalBytes: journalBytes, Metrics: w.m.Log}); err != nil {
 		return w, err
 	}
-	shares := pidstore.Split(1 << 20, 1)
+	shares := pidstore.Split(1<<20, 1)
 	if w.cold, err = openCold(w.coldFS, "/d/producers", shares.ColdBytes, w.m.Cold); err != nil {
 		return w, err
 	}

@@ -135,7 +135,6 @@ func (s *Store) addHotSets(sets int) {
 
 func (s *Store) warnStarved() {
 	if _, allowed := s.starved.Allow(warnInterval); allowed {
-		s.logger.Warn("the active producers do not fit into memory, so many batches need a disk read; raise producer.state.memory.bytes",
-			"entries_in_memory", s.hot.Load())
+		s.logger.Warn("the active producers do not fit into memory, so many batches need a disk read; raise producer.state.memory.bytes", "entries_in_memory", s.hot.Load())
 	}
 }

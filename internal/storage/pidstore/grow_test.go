@@ -46,7 +46,7 @@ func (f *fleet) write(pause time.Duration) int {
 		if i%100 == 99 {
 			f.commit(l)
 			f.settle()
-			time.Sleep(pause)
+			<-time.After(pause)
 		}
 	}
 	f.rounds++
