@@ -191,11 +191,9 @@ type fleet struct {
 	sent  int // requests
 }
 
-func newFleet(ctx context.Context, k *bed.Broker, producers int) (*fleet, error) {
-	f := &fleet{topic: fmt.Sprint("fleet-", producers)}
-	if err := createReady(ctx, k, f.topic, fleetPartitions); err != nil {
-		return nil, err
-	}
+// newFleet returns a fleet that has written its first rounds to a topic with fleetPartitions.
+func newFleet(ctx context.Context, k *bed.Broker, topic string, producers int) (*fleet, error) {
+	f := &fleet{topic: topic}
 	err := withConn(ctx, []string{k.Addr}, func(c *conn) error {
 		for len(f.ids) < producers {
 			resp, err := call[*kmsg.InitProducerIDResponse](c, &kmsg.InitProducerIDRequest{Version: 1})
@@ -239,7 +237,11 @@ func (b *bench) fleetWrites(producers int64) load {
 	fleets := map[*bed.Broker]*fleet{}
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 		if fleets[k] == nil {
-			if fleets[k], err = newFleet(ctx, k, int(b.number(producers))); err != nil {
+			topic := fmt.Sprint("fleet-", producers)
+			if err := createReady(ctx, k, topic, fleetPartitions); err != nil {
+				return s, err
+			}
+			if fleets[k], err = newFleet(ctx, k, topic, int(b.number(producers))); err != nil {
 				return s, err
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/bench/bed"
+	"ottla/bench/results"
 	"ottla/internal/base/timing"
 	"ottla/test/harness"
 )
@@ -63,7 +64,7 @@ func withMemory(limitMiB int64, disk bool) func(context.Context, *rig) error {
 			settings = append(settings, fmt.Sprint("store.volumes=", memoryVolumes),
 				fmt.Sprint("store.cache.bytes=", 256*mib))
 		}
-		_, err := r.startBroker(ctx, settings...)
+		b, err := r.startBroker(ctx, settings...)
 		if err == nil && !disk {
 			err = r.awaitSpread(ctx, memoryVolumes)
 		}
@@ -75,7 +76,15 @@ func withMemory(limitMiB int64, disk bool) func(context.Context, *rig) error {
 			r.limit("peak resident memory "+name, used.Peak, residentShareMax*float64(limitMiB), "MiB")
 			return err
 		}
-		l, err := r.overload(ctx, !disk)
+		demands, err := prepareDemands(ctx, bed.Attach(results.Ottla, b))
+		if err != nil {
+			return err
+		}
+		var l writers
+		err = beside(ctx, demands, func() (err error) {
+			l, err = r.overload(ctx, !disk)
+			return err
+		})
 		if err == nil {
 			err = checkPeak("under load")
 		}

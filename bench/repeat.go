@@ -134,6 +134,11 @@ func (b *bench) transactions(producers int) load {
 			})
 			return err
 		})
+		if err != nil || k.Kind != results.Ottla {
+			return s, err
+		}
+		took, err := b.bed.TimeSync()
+		s.Values[syncTime.Name] = took.Seconds() * 1000
 		return s, err
 	}
 }

@@ -50,6 +50,7 @@ var (
 		Unit:   "MiB",
 		Better: results.Lower,
 	}
+	syncTime    = results.Metric{Name: "sync", Title: "the disk's time for a sync", Unit: "ms"}
 	cpuGigabyte = results.Metric{Name: "cpu", Unit: "s/GB", Better: results.Lower, Detail: true}
 	cpuEach     = results.Metric{Name: "cpu-each", Unit: "µs each", Better: results.Lower, Detail: true}
 )
@@ -117,7 +118,7 @@ func (b *bench) firstSections() []section {
 			Section: results.Section{
 				Name:    firstSection,
 				Title:   "Common loads",
-				Metrics: []results.Metric{throughput, ackMedian, ackP99, rate, memory, cpuGigabyte, cpuEach},
+				Metrics: []results.Metric{throughput, ackMedian, ackP99, rate, syncTime, memory, cpuGigabyte, cpuEach},
 				About:   "A transaction (franz-go) has one record of 1 KiB. A single-use producer of `ottla storm` gets an id, and writes one record of 100 bytes.",
 			},
 			brokers: withLimit,
