@@ -90,7 +90,7 @@ func (v *Volume) pace(f *file, lazy bool, n int) {
 	scratch := v.isScratch(f.name)
 	for v.mu.err == nil && v.tail.Load() == t {
 		scratchWaits := scratch && v.scratchWaitsLocked(t)
-		lazyWaits := lazy && !t.inBulk() && t.plan.paced >= pacedBytes
+		lazyWaits := lazy && !v.inBulkLocked(t) && t.plan.paced >= pacedBytes
 		if !scratchWaits && !lazyWaits {
 			break
 		}
@@ -100,7 +100,7 @@ func (v *Volume) pace(f *file, lazy bool, n int) {
 	if lazy {
 		t.plan.paced += int64(n)
 	}
-	if !scratch || t.inBulk() || time.Since(t.busy) >= busyWithin {
+	if !scratch || v.inBulkLocked(t) || time.Since(t.busy) >= busyWithin {
 		return
 	}
 	t.scratchDebt += int64(n)
@@ -113,9 +113,11 @@ func (v *Volume) pace(f *file, lazy bool, n int) {
 	}
 }
 
-// inBulk reports whether a commit has recently been too large for a row. Pacing would then only starve the background.
-// The caller holds Volume.mu.
-func (t *tail) inBulk() bool { return time.Since(t.large) < bulkTime }
+// inBulkLocked reports whether a commit has recently been too large for a row, or the load is a stream. Pacing would
+// then only starve the background.
+func (v *Volume) inBulkLocked(t *tail) bool {
+	return time.Since(t.large) < bulkTime || v.streamsLocked(t)
+}
 
 // chooseRow returns the row of a commit. ok is false if the commit goes into a bundle instead.
 func (v *Volume) chooseRow(t *tail, b *changeSet) (row []byte, ok bool) {
@@ -127,8 +129,7 @@ func (v *Volume) chooseRow(t *tail, b *changeSet) (row []byte, ok bool) {
 	if size > rowBytesMax {
 		t.large = time.Now()
 	}
-	bulk := t.inBulk() || v.streamsLocked(t)
-	ok = !b.plan.direct && (size <= bulkRowBytesMax || !bulk)
+	ok = !b.plan.direct && (size <= bulkRowBytesMax || !v.inBulkLocked(t))
 	if ok && size > 0 {
 		t.busy = time.Now()
 		// Rows pay ahead for scratch writes, but for at most one bundle, so that no long burst can follow.
@@ -156,7 +157,7 @@ func (v *Volume) scratchWaitsLocked(t *tail) bool {
 func (v *Volume) packConcurrency(b *base) int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if t := v.tail.Load(); t == nil || t.inBulk() || b.urgent {
+	if t := v.tail.Load(); t == nil || v.inBulkLocked(t) || b.urgent {
 		return packsMax
 	}
 	return pacedPacksMax

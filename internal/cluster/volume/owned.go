@@ -48,7 +48,7 @@ func (v *Volume) CheckOwnership(ctx context.Context) error {
 // database a durable commit.
 func (v *Volume) confirmByNextRow(ctx context.Context, t *tail) bool {
 	v.mu.Lock()
-	due := v.mu.wanted > v.mu.started && !t.inBulk()
+	due := v.mu.wanted > v.mu.started && !v.inBulkLocked(t)
 	v.mu.Unlock()
 	if !due {
 		return false
