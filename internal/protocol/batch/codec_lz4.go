@@ -126,13 +126,15 @@ func measureLZ4(src []byte, maxBytes int64) (size int64, err error) {
 	return size, err
 }
 
-// expectedLZ4Size returns the most to which the blocks can decompress.
+// expectedLZ4Size returns the most to which the blocks of Java clients and librdkafka can decompress. Go clients allow
+// 4 MiB for a block however little it holds, so larger blocks count by a generous ratio.
 func expectedLZ4Size(src []byte) (size int64) {
+	const ratio = 16
 	_ = eachLZ4Block(src, func(f lz4Frame, block []byte, plain bool) error { // The decompression reports the error.
 		if plain {
 			size += int64(len(block))
 		} else {
-			size += int64(f.room(block))
+			size += int64(min(f.room(block), max(lz4BlockBytes, ratio*len(block))))
 		}
 		return nil
 	})
@@ -153,9 +155,13 @@ func (f lz4Frame) appendBlock(dst, block []byte, plain bool, start int, maxBytes
 		return append(dst, block...), nil
 	}
 	room := f.room(block)
-	dst = slices.Grow(dst, room)
 	at := len(dst)
-	n, err := lz4.UncompressBlock(block, dst[at:at+room])
+	// The capacity usually suffices, also if it is less than the frame allows.
+	n, err := lz4.UncompressBlock(block, dst[at:min(at+room, cap(dst))])
+	if (err != nil || n == 0) && cap(dst) < at+room {
+		dst = slices.Grow(dst, room)
+		n, err = lz4.UncompressBlock(block, dst[at:at+room])
+	}
 	if err != nil {
 		return dst, corrupt(CodecLZ4, "%v", err)
 	}

@@ -142,7 +142,7 @@ func decompressHuge(codec int8, src []byte, maxBytes int64) (unfolded, error) {
 }
 
 // expectedSize returns the space that src needs according to its own headers, without decompressing it. The result
-// for data from Kafka's clients is sufficient. For other data it can be wrong, so it only selects a buffer.
+// usually suffices, but it can be wrong, so it only selects a buffer.
 func expectedSize(codec int8, src []byte) int64 {
 	switch codec {
 	case CodecGzip:

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+	"github.com/pierrec/lz4/v4"
 )
 
 func TestDecompressedLimit(t *testing.T) {
@@ -161,6 +162,22 @@ func TestBufferFitsAtFirst(t *testing.T) {
 			check(codec, src)
 		}
 		check(CodecZstd, streamedZstd(t, plain))
+	}
+}
+
+// TestSmallBatchInLargeFrame has the frame of Go clients, which allows blocks of 4 MiB.
+func TestSmallBatchInLargeFrame(t *testing.T) {
+	plain := events(200_000)
+	var src bytes.Buffer
+	w := lz4.NewWriter(&src)
+	_, err := w.Write(plain)
+	if err := errors.Join(err, w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	u, err := decompressPooled(CodecLZ4, src.Bytes(), DecompressedBytesMin)
+	defer u.release()
+	if err != nil || !bytes.Equal(u.data, plain) || holdsLarge() || &u.data[0] != &(*u.buffer)[:1][0] {
+		t.Errorf("got %d bytes and %v after reserving %d, want the original bytes in a small buffer", len(u.data), err, u.size)
 	}
 }
 
