@@ -47,7 +47,6 @@ func (n *Neighbours) add(s *Store) {
 func (n *Neighbours) remove(s *Store) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	s.setGrowth(0) // The store may remain reachable for a while.
 	n.stores = slices.DeleteFunc(n.stores, func(other *Store) bool { return other == s })
 	n.divideLocked()
 }

@@ -26,6 +26,9 @@ const overlayBytesMax = 16 << 20
 const (
 	fixedDivisor  = 12
 	fixedBytesMin = 16 << 20
+	// With many volumes, the fixed part grows to half of the budget, so that each gets volumeBytes. That allows about
+	// 2,000 appends in flight.
+	volumeBytes = 4 << 20
 )
 
 // Split returns the shares of one of the given number of volumes, in a broker's budget.
@@ -34,7 +37,7 @@ const (
 // whose cache and tables every look-up of a returning producer uses, or what that needs at least; half of the rest for
 // what is in flight, and what then is left for hot entries. GrowthBytes is that of the whole broker; see Neighbours.
 func Split(budgetBytes, volumes int64) Shares {
-	fixed := max(budgetBytes/fixedDivisor, min(budgetBytes, fixedBytesMin))
+	fixed := max(budgetBytes/fixedDivisor, min(budgetBytes, fixedBytesMin), min(budgetBytes/2, volumes*volumeBytes))
 	own := max(fixed/volumes, BudgetBytesMin)
 	s := Shares{ColdBytes: max(own/2, min(coldstate.MemoryBytesMin, own))}
 	rest := own - s.ColdBytes
@@ -82,11 +85,6 @@ func powerOfTwoAtMost(n int) int {
 		p *= 2
 	}
 	return p
-}
-
-// bytes is what the layout allocates.
-func (l layout) hotBytes() int64 {
-	return int64(l.shards) * int64(l.hotSets) * hotSetBytes
 }
 
 func (l layout) overlayBytes() int64 {

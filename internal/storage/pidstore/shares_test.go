@@ -15,6 +15,8 @@ func TestPartitionIsSmall(t *testing.T) {
 	}
 }
 
+func (l layout) hotBytes() int64 { return int64(l.shards) * int64(l.hotSets) * hotSetBytes }
+
 func TestSplit(t *testing.T) {
 	for _, budget := range []int64{BudgetBytesMin, BudgetBytesMin + 1, 5 << 20, 32 << 20, 1 << 30, 64 << 30} {
 		s := Split(budget, 1)
