@@ -155,10 +155,11 @@ func (f lz4Frame) appendBlock(dst, block []byte, plain bool, start int, maxBytes
 		return append(dst, block...), nil
 	}
 	room := f.room(block)
+	dst = slices.Grow(dst, min(room, lz4BlockBytes))
 	at := len(dst)
 	// The capacity usually suffices, also if it is less than the frame allows.
 	n, err := lz4.UncompressBlock(block, dst[at:min(at+room, cap(dst))])
-	if (err != nil || n == 0) && cap(dst) < at+room {
+	if err != nil && cap(dst) < at+room {
 		dst = slices.Grow(dst, room)
 		n, err = lz4.UncompressBlock(block, dst[at:at+room])
 	}
