@@ -22,9 +22,9 @@ type floor struct {
 var floors = []floor{
 	{onBucket, "java-1", false, 0.50},
 	{onBucket, "java-12", false, 0.52},
-	{onBucket, "java-tuned", false, 0.48},
+	{onBucket, "java-tuned", false, 0.35},
 	{onBucket, "send", false, 0.49},
-	{onBucket, "spread", false, 0.24},
+	{onBucket, "spread", false, 0.98},
 	{onBucket, "offset", false, 0.49},
 	{onBucket, "transaction", false, 0.21},
 	{onPostgres, "java-1", false, 0.99},
@@ -33,7 +33,7 @@ var floors = []floor{
 	{onPostgres, "java-12", true, 0.92},
 	{onPostgres, "java-tuned", false, 0.38},
 	{onPostgres, "send", false, 0.52},
-	{onPostgres, "spread", false, 5.23},
+	{onPostgres, "spread", false, 0.27},
 	{onPostgres, "offset", false, 0.46},
 	{onPostgres, "transaction", false, 3.51},
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,6 +21,8 @@ const (
 	crowdedPartitions = 11_000
 	// Each partition gets crowdedBatches batches of crowdedRecords events, which is 1 GB in all.
 	crowdedBatches, crowdedRecords = 20, 9
+	// requestPartitions keeps a request below the default of max.request.size.
+	requestPartitions = 200
 	// sessionRamp is how long the incremental fetches run before they are measured, for Kafka's compilers.
 	sessionRamp = 10 * time.Second
 )
@@ -55,8 +58,12 @@ func (b *bench) crowded(ctx context.Context, k *bed.Broker) (s results.Sample, e
 	if err := createReady(ctx, k, topic, partitions); err != nil {
 		return s, err
 	}
-	if err := sendTimes(ctx, k.Addr, produceRequest(topic, partitions, records), crowdedBatches); err != nil {
-		return s, err
+	for part := range slices.Chunk(produceRequest(topic, partitions, records).Topics[0].Partitions, requestPartitions) {
+		req := produceRequest(topic, 0, nil)
+		req.Topics[0].Partitions = part
+		if err := sendTimes(ctx, k.Addr, req, crowdedBatches); err != nil {
+			return s, err
+		}
 	}
 	each, err := b.incrementalFetches(ctx, k, topic, partitions)
 	if err != nil {
