@@ -343,7 +343,7 @@ compat-all: build ## compat with slow clients, whole systems and the suites of o
 investigate: build ## storm, investigate and autopsy against six versions of Kafka, and against Ottla
 	bash test/investigate/run.sh $(INVESTIGATE) bin/ottla
 
-# The published rows take 25 minutes, and BENCH="--sections quiet --save" 13 more. BENCH="--sections rest" measures the
+# The published rows take 40 minutes, and BENCH="--sections quiet --save" 13 more. BENCH="--sections rest" measures the
 # other rows.
 bench: ## Benchmarks of one broker beside Apache Kafka
 	$(GO) run ./bench $(BENCH)

@@ -42,7 +42,7 @@ func (b *bench) bucketReadsSection() section {
 		o.storeParent = cmp.Or(o.storeParent, memoryDir)
 		return o.withRig(ctx, func(ctx context.Context, r *rig) error { return b.readBucket(ctx, r, w) })
 	}
-	return section{Section: single.Section, own: own}
+	return section{Section: single.Section, rows: single.rows, own: own}
 }
 
 // readBucket fills a topic on the rig's bucket. In each round, a new broker then reads it twice.

@@ -15,7 +15,7 @@ import (
 
 const usage = `Compares Ottla with Apache Kafka, and checks the limits of a cluster. Run it in the root of the repository.
 
-  go run ./bench                                       the published rows of one broker, for the manual: 25 minutes
+  go run ./bench                                       the published rows of one broker, for the manual: 40 minutes
   go run ./bench --sections cluster --save             the published rows of a cluster, for the manual: 20 minutes
   go run ./bench --sections quiet --save               the published rows of quiet clients, for the manual: 13 minutes
   go run ./bench --sections failover --save            the pauses when a broker fails, for the manual: 5 minutes

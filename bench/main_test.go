@@ -21,7 +21,7 @@ func TestChoose(t *testing.T) {
 	reach := len(b.reachSections())
 	for names, want := range map[string]int{
 		firstSection: 1, "latency,groups": 2, hundredMillion: 1, results.ClusterSection: 1, reachSections: reach,
-		otherRows: len(all) - reach - 6, // without 100m, and the five sections that are published whole
+		otherRows: len(all) - reach - 9, // without 100m, and the eight sections that are published whole
 	} {
 		if got, err := choose(all, names); err != nil || len(got) != want {
 			t.Errorf("%s: %d sections, %v, want %d", names, len(got), err, want)
@@ -34,7 +34,7 @@ func TestChoose(t *testing.T) {
 
 func TestPlan(t *testing.T) {
 	for line, want := range map[string]string{ // An empty want is an error.
-		"":                                     "first on-disk bulk lean latency storm remembered deadly",
+		"":                                     "first on-disk bulk lean bucket-reads demanding latency storm remembered deadly crowded",
 		"--profile KiB":                        "first",
 		"--sections on-disk --profile KiB":     "on-disk",
 		"--profile nothing":                    "",
