@@ -57,10 +57,10 @@ const (
 )
 
 const (
-	produceRecordBatchMin = 3  // the first version of record batches
-	produceZstdMin        = 7  // KIP-110
-	produceLeaderMin      = 10 // KIP-951
-	produceTopicIDMin     = 13 // KIP-516
+	produceRecordBatchMin = wire.ProduceVersionMin // the first version of record batches
+	produceZstdMin        = 7                      // KIP-110
+	produceLeaderMin      = 10                     // KIP-951
+	produceTopicIDMin     = 13                     // KIP-516
 )
 
 // internalTopicsClientID is the client that Kafka lets write to internal topics

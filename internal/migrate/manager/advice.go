@@ -131,7 +131,7 @@ var unlimitedByDefault = []string{
 	"group.max.size", "group.consumer.max.size", "max.connections", "max.connections.per.ip",
 }
 
-// adviseVersion lists the checks that an old source does not allow.
+// adviseVersion lists the checks that an old source does not allow, and the clients that only it may serve.
 func adviseVersion(
 	ctx context.Context, l *link, names []string, topics map[string]survey.Topic,
 ) (out []migrate.Difference) {
@@ -146,6 +146,9 @@ func adviseVersion(
 	if err != nil {
 		add(migrate.OfSettings, migrate.Warning, "*", fmt.Sprintf("failed to read the version of the source: %v", err))
 		return out
+	}
+	if features.OldClients {
+		add(migrate.OfSettings, migrate.Note, "*", "the source is older than Kafka 4, and accepts old request versions that Ottla rejects, such as those of kafka-node; before the cut-over, find and upgrade such clients with the source's metric DeprecatedRequestsPerSec (from Kafka 3.7) or its request log; see docs/migrate/differences.md")
 	}
 	if !features.StableOffsets {
 		add(migrate.OfOffsets, migrate.Note, "*", "Kafka before 2.5 does not report offsets that an open transaction is about to commit; let transactional applications complete their transactions before the cut-over")

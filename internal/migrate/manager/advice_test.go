@@ -127,6 +127,28 @@ func TestCheckReportsExpandingBatch(t *testing.T) {
 	})
 }
 
+func TestCheckNotesOldClients(t *testing.T) {
+	for oldestFetch, want := range map[int16]string{0: "[settings note *]", 4: "[]"} {
+		run(t, func(f *fixture) {
+			f.source = f.newSource(2, kfake.SeedTopics(1, "mail"))
+			versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(f.Context(), f.newClient())
+			f.must(err)
+			for i, k := range versions.ApiKeys {
+				if k.ApiKey == kmsg.Fetch.Int16() {
+					versions.ApiKeys[i].MinVersion = oldestFetch
+				}
+			}
+			f.source.ControlKey(kmsg.ApiVersions.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				f.source.KeepControl()
+				resp := *versions
+				resp.Version = req.GetVersion()
+				return &resp, nil, true
+			})
+			f.equal(want, f.advised("DeprecatedRequestsPerSec", "mail"))
+		})
+	}
+}
+
 func TestCheckNotesWhatOldKafkaLacks(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.equal("[]", f.advised("before 2.5", "mail"))

@@ -18,6 +18,7 @@ const (
 	offsetFetchOfKafka25 = 7 // reports offsets in open transactions
 	listOffsetsOfKafka30 = 7
 	listOffsetsOfKafka35 = 8 // finds the first offset that is not only in tiered storage
+	oldestFetchOfKafka40 = 4 // Produce shows nothing, because Kafka 4 still advertises its removed versions
 )
 
 // Features are the abilities in which the supported versions of Kafka differ.
@@ -26,6 +27,8 @@ type Features struct {
 	StableOffsets bool
 	// OldFormats is set if a topic's message.format.version determines the format of its new records.
 	OldFormats bool
+	// OldClients is set if the source serves the versions of requests that Kafka 4 has removed.
+	OldClients bool
 }
 
 // Features returns the abilities of the source.
@@ -37,6 +40,7 @@ func (s *Source) Features(ctx context.Context) (Features, error) {
 	return Features{
 		StableOffsets: v.has(kmsg.OffsetFetch, offsetFetchOfKafka25),
 		OldFormats:    !v.has(kmsg.ListOffsets, listOffsetsOfKafka30),
+		OldClients:    v.hasBelow(kmsg.Fetch, oldestFetchOfKafka40),
 	}, nil
 }
 
@@ -53,6 +57,12 @@ func (s *Source) versions(ctx context.Context) (versions, error) {
 func (v versions) has(key kmsg.Key, version int16) bool {
 	return slices.ContainsFunc(v, func(k kmsg.ApiVersionsResponseApiKey) bool {
 		return k.ApiKey == key.Int16() && k.MaxVersion >= version
+	})
+}
+
+func (v versions) hasBelow(key kmsg.Key, version int16) bool {
+	return slices.ContainsFunc(v, func(k kmsg.ApiVersionsResponseApiKey) bool {
+		return k.ApiKey == key.Int16() && k.MinVersion < version
 	})
 }
 

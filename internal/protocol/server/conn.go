@@ -498,6 +498,9 @@ func (c *conn) handle(frame []byte) (*inFlight, error) {
 	s := c.server
 	f := &inFlight{request: wire.Request{Session: &c.session, Received: time.Now(), Bytes: wire.SizeBytes + len(frame)}}
 	body, decoded, err := s.decoder.Header(frame, &f.request)
+	if err == nil || errors.Is(err, wire.ErrUnsupportedVersion) { // Otherwise the frame may be no request at all.
+		s.warnIfRemoved(&f.request)
+	}
 	if err != nil {
 		return nil, err
 	}

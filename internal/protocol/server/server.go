@@ -165,7 +165,9 @@ type Server struct {
 	rejections timing.Limiter // of warnOfLimit
 
 	acceptFailures, badConnections, failedRequests, slowReaders, stuckClients, expiredLogins quietLog
-	handshakeFaults                                                                          [handshakeFaults]quietLog
+
+	oldClients      [oldClientLogs]quietLog // by a hash of the client id
+	handshakeFaults [handshakeFaults]quietLog
 
 	// ctx ends when whatever still runs is cut off, drainCtx already when the server begins to stop.
 	ctx      context.Context

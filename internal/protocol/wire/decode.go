@@ -25,6 +25,10 @@ const (
 	// requestHeaderBytesMin: key, version, correlation id and a null client id.
 	requestHeaderBytesMin = 10
 
+	// ProduceVersionMin is the oldest version of Produce that works. Older ones are advertised, but rejected.
+	ProduceVersionMin = 3
+
+	keyProduce          = 0
 	keySaslHandshake    = 17
 	keyApiVersions      = 18
 	keySaslAuthenticate = 36
@@ -162,6 +166,19 @@ func (d *Decoder) Header(frame []byte, r *Request) (body []byte, decodedBytes in
 		return nil, 0, fmt.Errorf("%w: invalid tagged fields in the request header", ErrMalformed)
 	}
 	return a.checkBody(w.rest, r)
+}
+
+// OldestVersion returns the oldest version of an API that works, or 0 if the API is not served. Kafka 4 has removed the
+// versions below it (KIP-896).
+func (d *Decoder) OldestVersion(key int16) int16 {
+	a, err := d.served(key)
+	if err != nil {
+		return 0
+	}
+	if key == keyProduce {
+		return max(a.min, ProduceVersionMin)
+	}
+	return a.min
 }
 
 func (a *served) versionError(r *Request) error {
