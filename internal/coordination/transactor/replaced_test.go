@@ -42,3 +42,24 @@ func TestReplacedWhileWaiting(t *testing.T) {
 		}
 	})
 }
+
+// A transaction lists its partitions by name. So a topic that is recreated before the transaction ends gets the marker,
+// as in Kafka 4.4.0.
+func TestMarkerReachesRecreatedTopic(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		who := must(w.c.Init(t.Context(), "x", noProducer, timeoutMillis))
+		if err := w.write("x", who, 0, 0); err != nil {
+			t.Fatal(err)
+		}
+		w.add("a", 0, 100)
+		if err := w.part(txn.Partition{Topic: "a"}).Load(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		must(w.c.End(t.Context(), "x", who, txn.VersionBumps, true))
+		synctest.Wait()
+		log := must(w.part(txn.Partition{Topic: "a"}).Backlog(t.Context(), 0, partition.Search{}, false))
+		if log.End != 1 {
+			t.Errorf("the new partition ends at %d, want 1", log.End)
+		}
+	})
+}
