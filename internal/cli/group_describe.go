@@ -30,6 +30,8 @@ type groupDescription struct {
 	// UnsubscribedTopics have offsets, but none of the running members subscribes to them. Only Ottla reports them.
 	UnsubscribedTopics []string `json:"unsubscribed_topics,omitempty"`
 	unsubscribedAdvice []string
+	// ChangelogTopics are the result of query.GroupDetail.FaustChangelogs.
+	ChangelogTopics []string `json:"faust_changelogs,omitempty"`
 	groupRetention
 	waiting
 	// TotalInFlight is set for a share group, if the broker reports it.
@@ -123,6 +125,7 @@ func describedGroup(g *query.GroupDetail) groupDescription {
 		}
 		d.Partitions = append(d.Partitions, row)
 	}
+	d.ChangelogTopics = g.FaustChangelogs()
 	d.groupRetention = retentionOfGroup(g)
 	d.waiting = waitingOf(g.Waiting())
 	d.UnsubscribedTopics = g.Unsubscribed()

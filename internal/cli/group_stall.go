@@ -39,4 +39,7 @@ func (d *groupDescription) printWaiting(out io.Writer) {
 	case w.IsStalled():
 		output.PrintLine(out, "no progress in %s for %s: the group has no members", w.Topic, span)
 	}
+	for _, topic := range d.ChangelogTopics {
+		output.PrintLine(out, "never committed in %s: it is compacted, so it is taken for a Faust changelog, and is not checked for stalls", topic)
+	}
 }

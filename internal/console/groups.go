@@ -284,6 +284,8 @@ func (r *request) group() error {
 			rows[i].Outlook = "unknown: " + p.Err.Error()
 		} else if p.Uncommitted() && p.Lag() == 0 {
 			rows[i].Outlook = "no records"
+		} else if d.IsFaustChangelog(p.Topic) {
+			rows[i].Outlook = "never committed: taken for a Faust changelog"
 		} else if p.Lag() == query.Unknown {
 			rows[i].Outlook = "unknown: no commit"
 		}

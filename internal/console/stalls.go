@@ -74,7 +74,7 @@ type wait struct {
 func (s *stalls) waitOf(d *query.GroupDetail, positions []query.Position, reported query.Waiting, now time.Time) wait {
 	w := wait{Waiting: reported, hasMembers: len(d.Members) > 0}
 	for _, p := range positions {
-		if p.Lag() <= 0 || d.HasReadAll(p.TopicPartition) {
+		if p.Lag() <= 0 || d.HasReadAll(p.TopicPartition) || d.IsFaustChangelog(p.Topic) {
 			continue
 		}
 		w.unread = true

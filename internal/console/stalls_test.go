@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ottla/internal/client/query"
+	"ottla/internal/protocol/backlog"
 )
 
 // TestStallWithoutBroker simulates a page on another Kafka, where only the console's samples show a stall.
@@ -44,6 +45,29 @@ func TestStallWithoutBroker(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+		all.close()
+	}
+}
+
+// The console's own observations must not call a changelog stalled, and must still see the worker's input.
+func TestFaustChangelogIsNoStall(t *testing.T) {
+	for committed, want := range map[int64]string{100: "", 4: "orders"} {
+		var all stalls
+		var w wait
+		for _, second := range []int64{0, 60, 180} {
+			d := &query.GroupDetail{Positions: []query.Position{
+				{TopicPartition: query.TopicPartition{Topic: "counts"}, Committed: query.Unknown, End: 10 + second},
+				{TopicPartition: query.TopicPartition{Topic: "orders"}, Committed: committed, End: 100},
+			}}
+			d.SetBacklog(&backlog.Report{Topics: []backlog.Topic{
+				{Name: "counts", FaustChangelog: true, Partitions: []backlog.Partition{{CountedFrom: new(int64(5))}}},
+				{Name: "orders", StalledSeconds: new(int64(0))},
+			}})
+			w = all.waitOf(d, d.Positions, d.Waiting(), time.Unix(1000+second, 0))
+		}
+		if w.Topic != want || w.IsStalled() != (want != "") || w.StalledSeconds == query.Unknown {
+			t.Errorf("at offset %d: got %+v, want a stall in %q", committed, w, want)
 		}
 		all.close()
 	}

@@ -145,7 +145,8 @@ func infoOf(t *catalog.Topic, found bool) (group.TopicInfo, bool) {
 	if !found {
 		return group.TopicInfo{}, false
 	}
-	return group.TopicInfo{Name: t.Name, ID: t.ID, Partitions: int32(t.PartitionCount())}, true
+	compacted, _ := t.Compaction()
+	return group.TopicInfo{Name: t.Name, ID: t.ID, Partitions: int32(t.PartitionCount()), Compacted: compacted}, true
 }
 
 // Topic implements group.Topics.

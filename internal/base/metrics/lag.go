@@ -43,6 +43,7 @@ type TopicLag struct {
 	Lost                                   float64
 	Uncounted                              float64
 	Unsubscribed, KeepsUp                  bool
+	FaustChangelog                         bool
 }
 
 // LagSnapshot holds the groups of one home. It must not be modified after Lag.Set.
@@ -74,6 +75,7 @@ type allLags struct {
 	leftSeconds, retentionSeconds    *prometheus.Desc
 	expiryLeftSeconds, expirySeconds *prometheus.Desc
 	uncounted, unsubscribed, keepsUp *prometheus.Desc
+	faustChangelog                   *prometheus.Desc
 	parts                            parts[*Lag]
 }
 
@@ -107,6 +109,8 @@ func newLag(r prometheus.Registerer, omitted *Omitted) *Lag {
 		unsubscribed: describe("unsubscribed",
 			"1 if the group has members, and none of them subscribes to the topic. Otherwise absent.", "topic"),
 		keepsUp: describe("keeps_up", "1 if the group reads the topic's records soon after they arrive, whatever their timestamps are, else 0.", "topic"),
+		faustChangelog: describe("faust_changelog",
+			"1 if the group uses the assignor faust, and has no offset in this compacted topic. Otherwise absent.", "topic"),
 		seconds: describe("lag_seconds",
 			"Age of the oldest unread record, or 0 without lag. Absent if unknown.", "topic"),
 		stalledSeconds:   describe("stalled_seconds", "The longest time for which a partition has had unread records while the group's position has not moved.", "topic"),
@@ -126,7 +130,7 @@ func (a *allLags) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		a.members, a.abandoned, a.topicLost, a.offsets, a.seconds, a.stalledSeconds, a.leftSeconds, a.retentionSeconds,
 		a.expiryLeftSeconds, a.expirySeconds,
-		a.uncounted, a.unsubscribed, a.keepsUp,
+		a.uncounted, a.unsubscribed, a.keepsUp, a.faustChangelog,
 	} {
 		to <- d
 	}
@@ -162,6 +166,9 @@ func (a *allLags) Collect(to chan<- prometheus.Metric) {
 			}
 			if t.Unsubscribed {
 				gauge(a.unsubscribed, 1, labels)
+			}
+			if t.FaustChangelog {
+				gauge(a.faustChangelog, 1, labels)
 			}
 			keepsUp := 0.0
 			if t.KeepsUp {

@@ -36,6 +36,9 @@ func (d *GroupDetail) Waiting() Waiting {
 		if d.HasLeft(t.Name) {
 			continue
 		}
+		if t.FaustChangelog {
+			continue
+		}
 		lacksAge = lacksAge || t.AgeSeconds == nil
 		lacksStall = lacksStall || t.StalledSeconds == nil
 		w.AgeSeconds = max(w.AgeSeconds, orUnknown(t.AgeSeconds))
@@ -85,6 +88,17 @@ func (d *GroupDetail) HasLeft(topic string) bool {
 	}
 	holds := func(m Member) bool { return len(m.Assignment[topic]) > 0 } // as after a subscription by pattern
 	return !slices.Contains(d.subscribed, topic) && !slices.ContainsFunc(d.Members, holds)
+}
+
+// IsFaustChangelog reports whether Ottla has marked a topic with backlog.Topic.FaustChangelog.
+func (d *GroupDetail) IsFaustChangelog(topic string) bool {
+	t := d.Backlog.Topic(topic)
+	return t != nil && t.FaustChangelog
+}
+
+// FaustChangelogs returns the sorted topics for which IsFaustChangelog is true.
+func (d *GroupDetail) FaustChangelogs() []string {
+	return slices.DeleteFunc(TopicsOf(d.Positions), func(topic string) bool { return !d.IsFaustChangelog(topic) })
 }
 
 // measured returns the broker's figures of a partition, or nil.

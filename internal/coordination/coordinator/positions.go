@@ -35,6 +35,7 @@ type Positions struct {
 	// Assigned is when the current members received their partitions, in milliseconds, or 0.
 	Assigned int64
 	Topics   []TopicPositions // by name
+	isFaust  bool             // see group.Group.UsesFaust
 	added    int              // the partitions that addTopic has added
 }
 
@@ -46,7 +47,9 @@ type TopicPositions struct {
 	Unsubscribed bool
 	// Uncommitted is set if members subscribe to the topic, but the group has no offset in any of its partitions.
 	Uncommitted bool
-	Partitions  []Position // all of the topic, by index
+	// FaustChangelog is as in backlog.Topic. It implies Uncommitted.
+	FaustChangelog bool
+	Partitions     []Position // all of the topic, by index
 }
 
 // Position is a committed offset with the time of its commit in milliseconds. The offset is -1 if there is none. An
@@ -104,6 +107,7 @@ func (p *Positions) AddUncommitted(topics []group.TopicInfo, sizeMax int) {
 		}
 		if err := p.addTopic(t, sizeMax); err == nil {
 			p.Topics[len(p.Topics)-1].Uncommitted = true
+			p.Topics[len(p.Topics)-1].FaustChangelog = p.isFaust && t.Compacted
 		}
 	}
 	p.sortTopics()
@@ -220,6 +224,7 @@ func (c *Coordinator) addOffsets(num uint64, id string, p *Positions, topics gro
 func (p *Positions) addGroup(g *group.Group, topics group.Topics, sizeMax int) error {
 	p.Type = g.Listing().Type
 	p.Members = g.MembersCount()
+	p.isFaust = g.UsesFaust()
 	assigned, isShare := g.ShareAssigned()
 	if isShare {
 		p.Share = true

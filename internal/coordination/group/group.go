@@ -50,6 +50,7 @@ type TopicInfo struct {
 	Name       string
 	ID         [16]byte
 	Partitions int32
+	Compacted  bool
 }
 
 // Topics is the cluster's topics at one moment.

@@ -12,6 +12,12 @@ func (g *Group) IsCollectingMembers() bool {
 	return c != nil && c.state == statePreparing
 }
 
+// UsesFaust reports whether the members have chosen the assignor of Faust, a stream processor for Python.
+func (g *Group) UsesFaust() bool {
+	c := g.classic()
+	return c != nil && c.protocol != nil && *c.protocol == "faust"
+}
+
 // Subscription returns the sorted topics in which the members would commit offsets. The topics need not exist. It
 // returns nil if they are unknown, or more than limit.
 func (g *Group) Subscription(limit int) []string {

@@ -126,7 +126,8 @@ func newMeasurement(now int64, name string, positions *coordinator.Positions, be
 			states[index].prepare(now, p, began, positions.Share)
 		}
 		state := topicState{id: t.ID, partitions: states}
-		if t.Uncommitted && positions.SubscriptionKnown {
+		// A changelog must not linger: without members, nothing shows that it is one, and it would count as stalled.
+		if t.Uncommitted && positions.SubscriptionKnown && !t.FaustChangelog {
 			state.subscribedAt = now
 		} else if t.Uncommitted && before != nil {
 			state.subscribedAt = before.topics[t.Name].subscribedAt
@@ -167,6 +168,7 @@ func (m *measurement) finish(now, started int64) *backlog.Report {
 		sums[i] = m.measureTopic(now, i)
 		r.Topics[i] = sums[i].topic(g.Topics[i].Name, g.Topics[i].Unsubscribed)
 		addExpiry(&r.Topics[i], now, g.Topics[i].Partitions)
+		r.Topics[i].FaustChangelog = g.Topics[i].FaustChangelog
 	}
 	state.used = lastUsed(now, started, g, sums)
 	state.hadMembers = g.Members > 0
@@ -220,6 +222,10 @@ func (m *measurement) measureTopic(now int64, i int) *topicSum {
 			f = states[index].measure(now, &probes[index], t.Partitions[index].Committed, m.positions.Share)
 		} else {
 			f = states[index].measureUncommitted(now, &probes[index], began)
+		}
+		if t.FaustChangelog && f.origin != nil { // The workers wrote these records, so none of them counts as unread.
+			f.origin = new(probes[index].End)
+			f.stalled = 0
 		}
 		// Members that have committed nothing in a topic may store their offsets elsewhere. They may then have read
 		// its records, so no lag is reported unless the partition is empty.

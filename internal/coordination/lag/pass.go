@@ -230,6 +230,7 @@ func (p *pass) export(m *measurement, r *backlog.Report) {
 			Uncounted:            float64(t.Uncounted),
 			Unsubscribed:         t.Unsubscribed,
 			KeepsUp:              t.KeepsUp,
+			FaustChangelog:       t.FaustChangelog,
 		}
 	}
 	p.snapshot.Groups = append(p.snapshot.Groups, g)

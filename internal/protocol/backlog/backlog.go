@@ -30,6 +30,9 @@ type Topic struct {
 	Lag *int64 `json:"lag"`
 	// Uncounted is the number of offsets before Partition.CountedFrom. Whether the group has read them is unknown.
 	Uncounted int64 `json:"uncounted,omitempty"`
+	// FaustChangelog is set if the group uses the assignor faust, and has no offset in this compacted topic. Faust
+	// subscribes to the changelogs that it writes, but never commits there. So the topic has no lag and no stall.
+	FaustChangelog bool `json:"faust_changelog,omitempty"`
 	// KeepsUp is set if the group reads records soon after they arrive, whatever their timestamps are.
 	KeepsUp bool `json:"keeps_up,omitempty"`
 	// AgeSeconds is the age of the oldest record that is next to be read in a partition, or 0 without lag.
