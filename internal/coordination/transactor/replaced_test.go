@@ -51,6 +51,9 @@ func TestMarkerReachesRecreatedTopic(t *testing.T) {
 		if err := w.write("x", who, 0, 0); err != nil {
 			t.Fatal(err)
 		}
+		if err := w.part(txn.Partition{Topic: "a"}).Delete(); err != nil {
+			t.Fatal(err)
+		}
 		w.add("a", 0, 100)
 		if err := w.part(txn.Partition{Topic: "a"}).Load(t.Context()); err != nil {
 			t.Fatal(err)
