@@ -95,7 +95,7 @@ func allMetrics() *Metrics {
 	m.Quota.Throttled(anyValue, 0)
 	m.Sources.Set(0, 0, []SourceUse{{User: anyValue, ClientID: anyValue}})
 	m.Lag.Set(&LagSnapshot{
-		Groups:    []GroupLag{{Name: anyValue, Kind: anyValue, Topics: []TopicLag{{Name: anyValue, Uncounted: 1, Unsubscribed: true}}}},
+		Groups:    []GroupLag{{Name: anyValue, Kind: anyValue, Topics: []TopicLag{{Name: anyValue, Uncounted: 1, Unsubscribed: true, FaustChangelog: true}}}},
 		GroupsMax: 1, Current: func() bool { return true },
 	})
 	m.Topics.Update(time.Time{}, 1, slices.Values([]TopicSample{{Name: anyValue}}), nil)
