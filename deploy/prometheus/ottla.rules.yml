@@ -92,8 +92,7 @@ groups:
       # The range also covers the pauses of a consumer that crashes and restarts.
       - record: group:ottla_group_active_members:any5m
         expr: max by (job, namespace, cluster, group) (max_over_time(ottla_group_active_members[5m])) > bool 0
-      # The running members have dropped the topic. The range bridges a rollout. If the members stay away for longer, the
-      # exemption ends, also for the losses of the last hour.
+      # The range covers the moments in which a crashing consumer subscribes.
       - record: group_topic:ottla_group_unsubscribed:max5m
         expr: max by (job, namespace, cluster, group, topic) (max_over_time(ottla_group_unsubscribed[5m]))
       - record: group_topic:ottla_group_lost_records_total:max
@@ -109,23 +108,34 @@ groups:
           summary: "group {{ $labels.group }} has members, but has not advanced in a partition of {{ $labels.topic }} for {{ $value | humanizeDuration }}"
           description: "Unread records are waiting. To find the partition and its member, run: ottla group describe GROUP"
           runbook: docs/runbooks/group-stalled.md
-      # The records of a backfill are near retention when they arrive, so a group that keeps up is exempt.
+      # A dead consumer looks like a retired topic if the group has other members, so that state exempts from no alert.
+      # This one replaces OttlaGroupStalled there. Its wait outlasts a rollout and the range of the mark.
+      - alert: OttlaGroupUnsubscribed
+        expr: max by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_lag_offsets[3m])) > 0 and group_topic:ottla_group_unsubscribed:max5m == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "group {{ $labels.group }} has unread records in {{ $labels.topic }}, but none of its members subscribes to it"
+          description: "Its consumer has died, or the topic is retired. Check for a dead consumer before you delete the offsets."
+          runbook: docs/runbooks/group-unsubscribed.md
+      # The records of a backfill are near retention when they arrive, so a group that keeps up is exempt. An abandoned
+      # group is not, because a monthly job looks the same.
       - alert: OttlaGroupNearRetention
-        expr: min by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_retention_left_seconds[3m]) < last_over_time(ottla_group_retention_seconds[3m]) / 4) and ignoring (topic) group:ottla_group_abandoned:max5m == 0 unless group_topic:ottla_group_unsubscribed:max5m == 1 unless min by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_keeps_up[3m])) == 1
+        expr: min by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_retention_left_seconds[3m]) < last_over_time(ottla_group_retention_seconds[3m]) / 4) unless min by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_keeps_up[3m])) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "in {{ $value | humanizeDuration }}, retention reaches records of {{ $labels.topic }} that group {{ $labels.group }} has not read"
-          description: "Raise the topic's retention to gain time, and then let the group catch up."
+          description: "Raise the topic's retention to gain time, and then let the group catch up. If no member subscribes to the topic, its consumer has died or the topic is retired: check for a dead consumer before you delete the offsets."
           runbook: docs/runbooks/group-retention.md
       # increase() misses a loss that precedes the first scrape of a series. The second half finds it, unless the former
       # broker of the group had reported as much.
       - alert: OttlaGroupLostRecords
-        expr: (sum by (job, namespace, cluster, group, topic) (increase(ottla_group_lost_records_total[1h])) > 0 or group_topic:ottla_group_lost_records_total:max > (max_over_time(group_topic:ottla_group_lost_records_total:max[1d] offset 1h) or 0 * group_topic:ottla_group_lost_records_total:max)) and ignoring (topic) group:ottla_group_abandoned:max5m == 0 unless group_topic:ottla_group_unsubscribed:max5m == 1
+        expr: (sum by (job, namespace, cluster, group, topic) (increase(ottla_group_lost_records_total[1h])) > 0 or group_topic:ottla_group_lost_records_total:max > (max_over_time(group_topic:ottla_group_lost_records_total:max[1d] offset 1h) or 0 * group_topic:ottla_group_lost_records_total:max)) and ignoring (topic) group:ottla_group_abandoned:max5m == 0
         labels: {severity: critical}
         annotations:
           summary: "retention has deleted records of {{ $labels.topic }} that group {{ $labels.group }} had not read"
-          description: "The group may also have skipped the records that remain: ottla group describe GROUP prints the reset that reads them. The loss continues until you raise the topic's retention, or the group catches up."
+          description: "The group may also have skipped the records that remain: ottla group describe GROUP prints the reset that reads them. The loss continues until you raise the topic's retention, or the group catches up. If no member subscribes to the topic, its consumer has died or the topic is retired: check for a dead consumer before you delete the offsets."
           runbook: docs/runbooks/group-retention.md
       # A single burst leaves the range before the alert fires.
       - alert: OttlaDeadLettersKeepComing
@@ -150,24 +160,23 @@ groups:
           summary: "group {{ $labels.group }} has lost all its members, and records of {{ $labels.topic }} are waiting"
           description: "It had members for most of the 12 hours before. Start the application, or delete the group if it is retired."
           runbook: docs/runbooks/group-down.md
-      # Half of the default retention is longer than a weekend, both before the alert and after it. A group with members
-      # loses only the offsets of topics that it no longer reads. An abandoned group is not exempt, because with the
-      # defaults its offsets expire at the moment when it becomes one.
+      # Half of the default retention is longer than a weekend, both before the alert and after it. An abandoned group is
+      # not exempt, because with the defaults its offsets expire at the moment when it becomes one.
       - alert: OttlaGroupOffsetsExpireSoon
-        expr: min by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_expiry_left_seconds{group!~"(console|perf)-consumer-[0-9]+|anonymous[.].+"}[3m]) < last_over_time(ottla_group_expiry_seconds[3m]) / 2) and ignoring (topic) group:ottla_group_active_members:any5m == 0
+        expr: min by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_expiry_left_seconds{group!~"(console|perf)-consumer-[0-9]+|anonymous[.].+"}[3m]) < last_over_time(ottla_group_expiry_seconds[3m]) / 2)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "in {{ $value | humanizeDuration }}, group {{ $labels.group }} loses its offsets in {{ $labels.topic }}, where it has unread records"
-          description: "A consumer with auto.offset.reset=latest then skips those records. Start the application, or save and renew the offsets."
+          description: "A consumer with auto.offset.reset=latest then skips those records. Start the application, or save and renew the offsets. If no member subscribes to the topic, its consumer has died or the topic is retired: check for a dead consumer before you delete the offsets."
           runbook: docs/runbooks/group-expiry.md
       # The series of a group end with its offsets. The counter tells an expiry from a rescue at the last moment.
       - alert: OttlaGroupOffsetsExpired
-        expr: min by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_expiry_left_seconds{group!~"(console|perf)-consumer-[0-9]+|anonymous[.].+"}[1h])) < 300 unless max by (job, namespace, cluster, group, topic) (ottla_group_expiry_left_seconds) and ignoring (topic) min_over_time(group:ottla_group_active_members:any5m[1h]) == 0 and on (job, namespace, cluster) increase(ottla_group_offsets_expired_unread_total[1h]) > 0
+        expr: min by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_expiry_left_seconds{group!~"(console|perf)-consumer-[0-9]+|anonymous[.].+"}[1h])) < 300 unless max by (job, namespace, cluster, group, topic) (ottla_group_expiry_left_seconds) and on (job, namespace, cluster) increase(ottla_group_offsets_expired_unread_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "the offsets of group {{ $labels.group }} in {{ $labels.topic }} have expired before it read all records"
-          description: "Restore them from the broker's log before the application starts. With auto.offset.reset=latest, it skips the unread records."
+          description: "Restore them from the broker's log before the application starts. With auto.offset.reset=latest, it skips the unread records. If the group has other members, the consumer of this topic has died or the topic is retired: check for a dead consumer first."
           runbook: docs/runbooks/group-expiry.md
   - name: ottla-share-groups
     rules:

@@ -164,7 +164,7 @@ func (d *offsetDeletion) print(w io.Writer) error {
 	return nil
 }
 
-// printUnsubscribed prints a line for each topic that the group has left behind.
+// printUnsubscribed prints a line for each topic to which no member subscribes.
 func (d *groupDescription) printUnsubscribed(w io.Writer) {
 	for _, line := range d.unsubscribedAdvice {
 		output.PrintLine(w, "%s", line)
@@ -179,7 +179,8 @@ func (f *clientFlags) unsubscribedAdvice(g query.Group, topics []string) (lines 
 	}
 	for _, topic := range topics {
 		command := f.command("group delete-offsets --topic %s --execute", phrase.ShellWord(topic))
-		lines = append(lines, fmt.Sprintf("no member subscribes to %s, so it raises no alert; to remove it, %s: %s %s",
+		lines = append(lines, fmt.Sprintf("no member subscribes to %s: its consumer has died, or the topic is retired; "+
+			"check for a dead consumer first, and only if the topic is retired, %s: %s %s",
 			phrase.Typed(topic), action, command, phrase.LastArgument(g.Name)))
 	}
 	return lines

@@ -24,10 +24,13 @@ func TestAdviceForUnsubscribedTopic(t *testing.T) {
 	f := new(clientFlags)
 	f.Bootstrap = "broker:9093"
 	const command = ": ottla group delete-offsets --topic clicks --execute --bootstrap broker:9093 -- '-a; b'"
-	for kind, want := range map[string]string{"classic": "it, run", query.TypeShare: "it, stop the members and run"} {
+	for kind, want := range map[string]string{"classic": "retired, run", query.TypeShare: "retired, stop the members and run"} {
 		got := f.unsubscribedAdvice(query.Group{Name: "-a; b", Type: kind}, []string{"clicks"})
 		if len(got) != 1 || !strings.HasSuffix(got[0], want+command) {
 			t.Errorf("%s: got %q, want a line that ends with %q", kind, got, want+command)
+		}
+		if text := strings.Join(got, ""); !strings.Contains(text, "check for a dead consumer first") {
+			t.Errorf("%s: %q does not warn of a dead consumer", kind, text)
 		}
 	}
 }

@@ -86,7 +86,17 @@ func TestOverviewOfReportedBacklogs(t *testing.T) {
 			"Retention reaches the unread records of g in t in 2 hours",
 		},
 		`"unsubscribed": true, "lost": 9, "retention_left_seconds": 0, "retention_seconds": 86400`: {
-			"Worth knowing", "no longer subscribes to", "not Needs attention", "not Retention reaches",
+			"Needs attention", "g has lost 9 records, deleted before it read them. No member subscribes to t",
+			"at any moment. No member subscribes to t: its consumer has died, or the topic is retired",
+		},
+		`"unsubscribed": true, "stalled_seconds": 0, "partitions": [{"index": 0, "lag": 2, "stalled_seconds": 600}]`: {
+			"Needs attention", "g has unread records in t", "Check for a dead consumer before you delete",
+		},
+		`"unsubscribed": true, "stalled_seconds": 0, "partitions": [{"index": 0, "lag": 2, "stalled_seconds": 599}]`: {
+			"None among 1 group", "not No member subscribes",
+		},
+		`"unsubscribed": true, "stalled_seconds": 0, "expiry_left_seconds": 7200, "expiry_seconds": 604800`: {
+			"The offsets of g in t expire in 2 hours, and it has unread records. No member subscribes to t",
 		},
 		`"stalled_seconds": 0, "lost": 9`: {"Needs attention", "g has lost 9 records"},
 	} {
@@ -101,7 +111,6 @@ func TestOverviewOfReportedBacklogs(t *testing.T) {
 
 	topic.Store(new(`"retention_left_seconds": 604800, "retention_seconds": 604800,
 		"expiry_left_seconds": 7200, "expiry_seconds": 604800`))
-	s.get("/", "not The offsets of g")
 	member.Close()
 	s.get("/", "The offsets of g in t expire in 2 hours")
 	s.get("/group?name=g", "Time left 2 h until the offsets of t expire", "not until retention")

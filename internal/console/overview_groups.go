@@ -8,8 +8,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -87,26 +89,31 @@ func compareByUse(a, b *query.GroupDetail) int {
 
 // looksTroubled reports whether the backlog of a group may lead to a finding.
 func looksTroubled(d *query.GroupDetail) bool {
-	retention := d.Retention()
 	hasDeleted := slices.ContainsFunc(d.Backlog.Topics, func(t backlog.Topic) bool { return t.Deleted > 0 })
-	if retention.Lost > 0 || hasDeleted || expiresSoon(d) {
+	if d.Retention().Lost > 0 || hasDeleted || isNearRetention(d) || expiresSoon(d) {
 		return true
 	}
-	return !isDisused(d) && (retention.IsShort || isOverdue(d.Waiting()))
+	return !isDisused(d) && (isOverdue(d.Waiting()) || len(overdueUnsubscribed(d)) > 0)
 }
 
-// isDisused reports whether no application is expected to return to a group. The alerts omit the same groups.
+// isDisused reports whether no application is expected to return to a group.
 func isDisused(d *query.GroupDetail) bool {
 	return isOneOff(d) || (d.Backlog != nil && d.Backlog.Abandoned)
 }
 
+// oneOffName matches the groups that kafka-console-consumer.sh names at random, as in the alert OttlaGroupStalled.
+var oneOffName = regexp.MustCompile(`^console-consumer-[0-9]+$`)
+
 func isOneOff(d *query.GroupDetail) bool {
-	return d.State == "Empty" && strings.HasPrefix(d.Name, "console-consumer-")
+	return d.State == "Empty" && oneOffName.MatchString(d.Name)
 }
+
+// isNearRetention follows the alert OttlaGroupNearRetention. A monthly job looks abandoned, so that is no exemption.
+func isNearRetention(d *query.GroupDetail) bool { return !isOneOff(d) && d.Retention().IsShort }
 
 // expiresSoon follows the alert OttlaGroupOffsetsExpireSoon, which does not omit abandoned groups.
 func expiresSoon(d *query.GroupDetail) bool {
-	return d.State == "Empty" && !isOneOff(d) && d.Retention().Expiry.IsShort
+	return !isOneOff(d) && d.Retention().Expiry.IsShort
 }
 
 func isOverdue(w query.Waiting) bool {
@@ -188,6 +195,7 @@ func (r *request) checkGroups(s *groupSurvey) (stalled, lost, deadlines *check) 
 		unreported = unreported || d.Backlog == nil
 		r.checkLosses(d, lost, deadlines)
 		r.checkStall(d, stalled)
+		r.checkUnsubscribed(d, stalled)
 	}
 	if unreported {
 		for _, c := range []*check{stalled, lost, deadlines} {
@@ -216,27 +224,81 @@ func (r *request) checkStall(d *query.GroupDetail, c *check) {
 	c.find(level, r.link("/group", nil, "name", d.Name), text)
 }
 
+// checkUnsubscribed follows the alert OttlaGroupUnsubscribed. No stall is reported for such a topic.
+func (r *request) checkUnsubscribed(d *query.GroupDetail, c *check) {
+	overdue := overdueUnsubscribed(d)
+	for _, p := range d.Positions {
+		// Other clusters report no waits, so the console watches the positions itself.
+		isWatched := d.Backlog == nil && p.Lag() > 0 && d.HasLeft(p.Topic)
+		if isWatched && r.console.stalls.observe(d.Name, p, time.Now()) >= attentionSeconds {
+			overdue = append(overdue, p.Topic)
+		}
+	}
+	slices.Sort(overdue)
+	for _, topic := range slices.Compact(overdue) {
+		text := fmt.Sprintf("%s has unread records in %s.", phrase.Typed(d.Name), topic)
+		c.find(warning, r.link("/group", nil, "name", d.Name), text+unsubscribedAdvice(d, topic))
+	}
+}
+
+// overdueUnsubscribed returns the topics to which no member subscribes, and whose records need attention.
+func overdueUnsubscribed(d *query.GroupDetail) (topics []string) {
+	isLate := func(p backlog.Partition) bool {
+		if p.StalledSeconds == nil {
+			return false
+		}
+		w := query.Waiting{StalledSeconds: *p.StalledSeconds}
+		if p.AgeSeconds != nil {
+			w.AgeSeconds = *p.AgeSeconds
+		}
+		return isOverdue(w)
+	}
+	for _, name := range d.Unsubscribed() {
+		if slices.ContainsFunc(d.Backlog.Topic(name).Partitions, isLate) {
+			topics = append(topics, name)
+		}
+	}
+	return topics
+}
+
+// unsubscribedAdvice returns the sentences that follow a finding on a topic, or "" unless the members have left it.
+func unsubscribedAdvice(d *query.GroupDetail, topic string) string {
+	if !d.HasLeft(topic) {
+		return ""
+	}
+	return " No member subscribes to " + topic + ": its consumer has died, or the topic is retired." +
+		" Check for a dead consumer before you delete the offsets."
+}
+
+// lossAdvice returns unsubscribedAdvice for the first topic that has both a loss and no subscriber.
+func lossAdvice(d *query.GroupDetail) string {
+	for _, p := range d.Positions {
+		t := d.Backlog.Topic(p.Topic)
+		hasLost := p.Gone() > 0 || (t != nil && t.Lost > 0)
+		if hasLost && d.HasLeft(p.Topic) {
+			return unsubscribedAdvice(d, p.Topic)
+		}
+	}
+	return ""
+}
+
 func (r *request) checkLosses(d *query.GroupDetail, lost, deadlines *check) {
 	name := phrase.Typed(d.Name)
 	link := r.link("/group", nil, "name", d.Name)
 	all := d.Retention()
-	// A loss is harmful only in a topic that the group still reads.
-	read := withoutLeftTopics(d).Retention()
 	switch {
-	case read.Lost > 0 && isDisused(d):
-		lost.find(harmless, link, name+" has lost "+recordCount(read.Lost)+", but seems to be out of use.")
-	case read.Lost > 0:
-		lost.find(harmful, link, name+" has lost "+recordCount(read.Lost)+", deleted before it read them.")
+	case all.Lost > 0 && isDisused(d):
+		lost.find(harmless, link, name+" has lost "+recordCount(all.Lost)+", but seems to be out of use.")
 	case all.Lost > 0:
-		lost.find(harmless, link, name+" has offsets in a topic that it no longer subscribes to.")
+		lost.find(harmful, link, name+" has lost "+recordCount(all.Lost)+", deleted before it read them."+lossAdvice(d))
 	}
-	if read.IsShort && !isDisused(d) {
-		deadlines.find(warning, link, fmt.Sprintf("Retention reaches the unread records of %s in %s %s.",
-			name, read.LeftTopic, within(read.LeftSeconds)))
+	if isNearRetention(d) {
+		deadlines.find(warning, link, fmt.Sprintf("Retention reaches the unread records of %s in %s %s.%s",
+			name, all.LeftTopic, within(all.LeftSeconds), unsubscribedAdvice(d, all.LeftTopic)))
 	}
 	if expiresSoon(d) {
-		deadlines.find(warning, link, fmt.Sprintf("The offsets of %s in %s expire %s, and it has unread records.",
-			name, all.Expiry.Topic, within(all.Expiry.LeftSeconds)))
+		deadlines.find(warning, link, fmt.Sprintf("The offsets of %s in %s expire %s, and it has unread records.%s",
+			name, all.Expiry.Topic, within(all.Expiry.LeftSeconds), unsubscribedAdvice(d, all.Expiry.Topic)))
 	}
 }
 
@@ -245,19 +307,4 @@ func within(seconds int64) string {
 		return "at any moment"
 	}
 	return "in " + phrase.SpanInWords(float64(seconds))
-}
-
-// withoutLeftTopics returns a copy of a group without the topics that its members no longer subscribe to.
-func withoutLeftTopics(d *query.GroupDetail) *query.GroupDetail {
-	read := *d
-	read.Positions = slices.DeleteFunc(slices.Clone(d.Positions), func(p query.Position) bool {
-		return d.HasLeft(p.Topic)
-	})
-	if d.Backlog != nil {
-		read.Backlog = new(*d.Backlog)
-		read.Backlog.Topics = slices.DeleteFunc(slices.Clone(d.Backlog.Topics), func(t backlog.Topic) bool {
-			return d.HasLeft(t.Name)
-		})
-	}
-	return &read
 }

@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	stalledAlert     = "OttlaGroupStalled"
-	nearAlert        = "OttlaGroupNearRetention"
-	lostAlert        = "OttlaGroupLostRecords"
-	deadLettersAlert = "OttlaDeadLettersKeepComing"
+	stalledAlert      = "OttlaGroupStalled"
+	nearAlert         = "OttlaGroupNearRetention"
+	lostAlert         = "OttlaGroupLostRecords"
+	deadLettersAlert  = "OttlaDeadLettersKeepComing"
+	unsubscribedAlert = "OttlaGroupUnsubscribed"
 
 	stoppedGroup, healthyGroup, failingGroup = "stopped", "healthy", "failing"
 
@@ -71,6 +72,31 @@ func (t *trial) startStoppedConsumer() {
 	t.commit(stoppedGroup, "events", partitions, readPerPartition)
 	t.joinWithoutCommits(stoppedGroup, "events")
 	t.logf("the member of group %s stops reading a topic that keeps %s", stoppedGroup, retention)
+}
+
+// checkDeadListener runs an application with one group, and a consumer for each of two topics. One of them ends.
+func (t *trial) checkDeadListener() {
+	const group, dead, alive = "shop", "refunds", "purchases"
+	t.ottla(fmt.Sprintf("topic create %s --partitions %d", dead, partitions))
+	t.ottla("topic create " + alive)
+	t.commit(group, dead, partitions, 0)
+	t.feed(alive)
+	t.consume(func(*kgo.Record) {}, kgo.ConsumerGroup(group), kgo.ConsumeTopics(alive),
+		kgo.AutoCommitInterval(time.Second))
+	listener := t.newClient(kgo.ConsumerGroup(group), kgo.ConsumeTopics(dead))
+	t.awaitValue(fmt.Sprintf("ottla_group_active_members{group=%q}", group), 2)
+	listener.Close()
+	t.produce(dead, recordsPerPartition)
+	t.awaitAlert(unsubscribedAlert, group)
+	if fired := t.query(firing(".+", group)); len(fired) != 1 || fired[0].Labels["topic"] != dead {
+		t.must(fmt.Errorf("want only the early warning for %s, but got %v", dead, fired))
+	}
+
+	t.ottla("topic alter " + dead + " --set retention.ms=1000")
+	t.awaitAlert(lostAlert, group)
+	t.awaitValue(fmt.Sprintf("ottla_group_unsubscribed{group=%q, topic=%q}", group, dead), 1)
+	t.awaitValue(fmt.Sprintf("sum(ottla_group_lost_records_total{group=%q})", group), partitions*recordsPerPartition)
+	t.logf("$ ottla group describe %s\n%s", group, strings.TrimSpace(t.ottla("group describe "+group)))
 }
 
 func firing(alert, group string) string {

@@ -1,12 +1,13 @@
 // Command lag checks the series of groups with a real Prometheus, which scrapes the brokers and evaluates the shipped
 // rules at 30 times their speed.
 //
-//	go run ./test/lag [FLAGS] single|cluster ...
+//	go run ./test/lag [FLAGS] single|cluster|listener ...
 //
 // The lag of each kind of group must equal the one that Kafka's tools print, and each series must come from one broker.
 // A consumer stops while retention approaches, and its alerts must fire in their order. Healthy groups must have none.
 // In between, the broker of the stopped consumer's group is killed: a single broker restarts, and in a cluster another
-// one takes over.
+// one takes over. Finally, one of the two consumers of a group ends, which must raise a warning and then the alert for
+// lost records. The part listener runs only that step, and needs no JDK.
 //
 // It needs a JDK and Maven, and must run in the root of the repository. Unless prometheus is on the PATH, it unpacks
 // Debian's package.
@@ -38,7 +39,7 @@ var (
 )
 
 // brokersOf has the number of brokers of each part.
-var brokersOf = map[string]int{"single": 1, "cluster": 3}
+var brokersOf = map[string]int{"single": 1, "cluster": 3, "listener": 1}
 
 var brokerSettings = []string{
 	"offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3", "log.retention.check.interval.ms=1000",
@@ -50,7 +51,7 @@ var brokerSettings = []string{
 func main() {
 	flag.Parse()
 	if flag.NArg() == 0 || slices.ContainsFunc(flag.Args(), func(name string) bool { return brokersOf[name] == 0 }) {
-		fmt.Fprintln(os.Stderr, "usage: lag [FLAGS] single|cluster ...")
+		fmt.Fprintln(os.Stderr, "usage: lag [FLAGS] single|cluster|listener ...")
 		os.Exit(2)
 	}
 	interrupted, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -85,6 +86,14 @@ func (t *trial) run() {
 	t.must(err)
 	t.startBrokers()
 	t.startPrometheus()
+	if t.name != "listener" {
+		t.checkGroups()
+	}
+	t.checkDeadListener()
+	t.must(t.cluster.Close())
+}
+
+func (t *trial) checkGroups() {
 	t.createGroups()
 	t.compareLags()
 	t.checkTopicSeries()
@@ -105,7 +114,6 @@ func (t *trial) run() {
 	t.killBrokerOf(stoppedGroup)
 	t.compareLags()
 	t.checkAlertHistory()
-	t.must(t.cluster.Close())
 }
 
 func (t *trial) startBrokers() {

@@ -56,7 +56,7 @@ tests:
           - exp_labels: {job: ottla, group: billing, topic: orders, severity: critical}
             exp_annotations:
               summary: "retention has deleted records of orders that group billing had not read"
-              description: "The group may also have skipped the records that remain: ottla group describe GROUP prints the reset that reads them. The loss continues until you raise the topic's retention, or the group catches up."
+              description: "The group may also have skipped the records that remain: ottla group describe GROUP prints the reset that reads them. The loss continues until you raise the topic's retention, or the group catches up. If no member subscribes to the topic, its consumer has died or the topic is retired: check for a dead consumer before you delete the offsets."
               runbook: docs/runbooks/group-retention.md
       - {eval_time: 150m, alertname: OttlaGroupLostRecords, exp_alerts: []}
       - {eval_time: 270m, alertname: OttlaGroupLostRecords, exp_alerts: []}

@@ -28,7 +28,7 @@ tests:
       # Thursday morning
       - {eval_time: 6d1h, expr: *firing, exp_samples: [{labels: '{alertname="OttlaGroupDown", group="billing"}', value: 1}, {labels: '{alertname="OttlaGroupOffsetsExpireSoon", group="billing"}', value: 1}, {labels: '{alertname="OttlaGroupNearRetention", group="billing"}', value: 1}]}
       # Friday, 18:00: the group is abandoned, and the next check removes its offsets.
-      - {eval_time: 7d12h, expr: *firing, exp_samples: [{labels: '{alertname="OttlaGroupDown", group="billing"}', value: 1}, {labels: '{alertname="OttlaGroupOffsetsExpireSoon", group="billing"}', value: 1}]}
+      - {eval_time: 7d12h, expr: *firing, exp_samples: [{labels: '{alertname="OttlaGroupDown", group="billing"}', value: 1}, {labels: '{alertname="OttlaGroupOffsetsExpireSoon", group="billing"}', value: 1}, {labels: '{alertname="OttlaGroupNearRetention", group="billing"}', value: 1}]}
       - {eval_time: 7d12h30m, expr: *firing, exp_samples: [{labels: '{alertname="OttlaGroupOffsetsExpired", group="billing"}', value: 1}]}
       - {eval_time: 8d, expr: *firing, exp_samples: []}
   - name: a dead service crashes at a restart, is not scraped for three hours, and then works as a job
@@ -60,16 +60,13 @@ tests:
     promql_expr_test:
       - {eval_time: 4d, expr: 'count_over_time(ALERTS{alertstate="firing"}[4d])', exp_samples: []}
   # This case has only the end of the week before the expiry.
-  - name: the offsets of a console consumer and of a dropped topic expire, and a third group is renewed at the last moment
+  - name: the offsets of a console consumer expire, and another group is renewed at the last moment
     interval: 30m
     input_series:
       - {series: 'ottla_group_active_members{job="ottla", instance="o1", group="console-consumer-4711", kind="classic"}', values: 1x23 0x3 stale}
       - {series: 'ottla_group_stalled_seconds{job="ottla", instance="o1", group="console-consumer-4711", topic="orders"}', values: 0x23 0+1800x3 stale}
       - {series: 'ottla_group_expiry_left_seconds{job="ottla", instance="o1", group="console-consumer-4711", topic="orders"}', values: _x24 5400-1800x3 stale}
       - {series: 'ottla_group_expiry_seconds{job="ottla", instance="o1", group="console-consumer-4711", topic="orders"}', values: _x24 604800x3 stale}
-      - {series: 'ottla_group_active_members{job="ottla", instance="o1", group="shop", kind="classic"}', values: 2x30}
-      - {series: 'ottla_group_expiry_left_seconds{job="ottla", instance="o1", group="shop", topic="orders"}', values: 48600-1800x27 stale}
-      - {series: 'ottla_group_expiry_seconds{job="ottla", instance="o1", group="shop", topic="orders"}', values: 604800x27 stale}
       - {series: 'ottla_group_active_members{job="ottla", instance="o1", group="billing", kind="classic"}', values: _x27 0x3}
       - {series: 'ottla_group_expiry_left_seconds{job="ottla", instance="o1", group="billing", topic="orders"}', values: _x27 100 604800x2}
       - {series: 'ottla_group_expiry_seconds{job="ottla", instance="o1", group="billing", topic="orders"}', values: _x27 604800x3}

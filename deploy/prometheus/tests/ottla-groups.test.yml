@@ -27,7 +27,7 @@ tests:
           - exp_labels: {job: ottla, group: billing, topic: orders, severity: warning}
             exp_annotations:
               summary: "in 4m 0s, retention reaches records of orders that group billing has not read"
-              description: "Raise the topic's retention to gain time, and then let the group catch up."
+              description: "Raise the topic's retention to gain time, and then let the group catch up. If no member subscribes to the topic, its consumer has died or the topic is retired: check for a dead consumer before you delete the offsets."
               runbook: docs/runbooks/group-retention.md
       - {eval_time: 40m, alertname: OttlaGroupLostRecords, exp_alerts: []}
       - eval_time: 41m
@@ -36,7 +36,7 @@ tests:
           - exp_labels: {job: ottla, group: billing, topic: orders, severity: critical}
             exp_annotations:
               summary: "retention has deleted records of orders that group billing had not read"
-              description: "The group may also have skipped the records that remain: ottla group describe GROUP prints the reset that reads them. The loss continues until you raise the topic's retention, or the group catches up."
+              description: "The group may also have skipped the records that remain: ottla group describe GROUP prints the reset that reads them. The loss continues until you raise the topic's retention, or the group catches up. If no member subscribes to the topic, its consumer has died or the topic is retired: check for a dead consumer before you delete the offsets."
               runbook: docs/runbooks/group-retention.md
       - {eval_time: 43m, alertname: OttlaGroupStalled, exp_alerts: []}
       - {eval_time: 46m, alertname: OttlaGroupNearRetention, exp_alerts: []}
@@ -87,7 +87,7 @@ tests:
           - exp_labels: {job: ottla, group: billing, topic: orders, severity: warning}
             exp_annotations:
               summary: "in 0s, retention reaches records of orders that group billing has not read"
-              description: "Raise the topic's retention to gain time, and then let the group catch up."
+              description: "Raise the topic's retention to gain time, and then let the group catch up. If no member subscribes to the topic, its consumer has died or the topic is retired: check for a dead consumer before you delete the offsets."
               runbook: docs/runbooks/group-retention.md
   - name: an abandoned group loses records, and moves to a broker that at first takes it for a live one
     interval: 1m
@@ -104,7 +104,8 @@ tests:
       - {series: 'ottla_group_retention_seconds{job="ottla", instance="o2", group="billing", topic="orders"}', values: _x12 604800x10}
       - {series: 'ottla_group_lost_records_total{job="ottla", instance="o2", group="billing", topic="orders"}', values: _x12 0+10x10}
     promql_expr_test:
-      - {eval_time: 22m, expr: 'count_over_time(ALERTS{alertstate="firing"}[22m])', exp_samples: []}
+      - {eval_time: 22m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname!="OttlaGroupNearRetention"}[22m])', exp_samples: []}
+      - {eval_time: 22m, expr: 'count(ALERTS{alertstate="firing", alertname="OttlaGroupNearRetention"})', exp_samples: [{labels: '{}', value: 1}]}
   - name: a takeover interrupts a healthy group for four minutes
     interval: 1m
     input_series:
@@ -152,7 +153,7 @@ tests:
           - exp_labels: {job: ottla, group: billing, topic: orders, severity: warning}
             exp_annotations:
               summary: "in 2m 0s, retention reaches records of orders that group billing has not read"
-              description: "Raise the topic's retention to gain time, and then let the group catch up."
+              description: "Raise the topic's retention to gain time, and then let the group catch up. If no member subscribes to the topic, its consumer has died or the topic is retired: check for a dead consumer before you delete the offsets."
               runbook: docs/runbooks/group-retention.md
       - {eval_time: 12m, alertname: OttlaGroupLostRecords, exp_alerts: []}
       - eval_time: 14m
@@ -169,7 +170,7 @@ tests:
           - exp_labels: {job: ottla, group: billing, topic: orders, severity: warning}
             exp_annotations:
               summary: "in 0s, retention reaches records of orders that group billing has not read"
-              description: "Raise the topic's retention to gain time, and then let the group catch up."
+              description: "Raise the topic's retention to gain time, and then let the group catch up. If no member subscribes to the topic, its consumer has died or the topic is retired: check for a dead consumer before you delete the offsets."
               runbook: docs/runbooks/group-retention.md
       - eval_time: 14m
         alertname: OttlaGroupLostRecords
@@ -177,7 +178,7 @@ tests:
           - exp_labels: {job: ottla, group: billing, topic: orders, severity: critical}
             exp_annotations:
               summary: "retention has deleted records of orders that group billing had not read"
-              description: "The group may also have skipped the records that remain: ottla group describe GROUP prints the reset that reads them. The loss continues until you raise the topic's retention, or the group catches up."
+              description: "The group may also have skipped the records that remain: ottla group describe GROUP prints the reset that reads them. The loss continues until you raise the topic's retention, or the group catches up. If no member subscribes to the topic, its consumer has died or the topic is retired: check for a dead consumer before you delete the offsets."
               runbook: docs/runbooks/group-retention.md
   - name: jobs keep failing, through a takeover
     interval: 1m

@@ -54,8 +54,7 @@ func (d *GroupDetail) Retention() Retention {
 			r.LeftSeconds = left
 			r.LeftTopic = t.Name
 		}
-		isExempt := t.KeepsUp || t.Unsubscribed
-		if !isExempt && t.RetentionSeconds != nil && left < *t.RetentionSeconds/warnDivisor {
+		if !t.KeepsUp && t.RetentionSeconds != nil && left < *t.RetentionSeconds/warnDivisor {
 			r.IsShort = true
 		}
 	}

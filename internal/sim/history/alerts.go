@@ -26,6 +26,7 @@ var unevaluatedAlerts = map[string]string{
 	"OttlaStoreGrows":             "the alert needs the samples of a day",
 	"OttlaGroupStalled":           "the alert needs the samples of 12 hours",
 	"OttlaGroupNearRetention":     "the groups of a history stop reading on purpose, so it need not end at rest",
+	"OttlaGroupUnsubscribed":      "the groups of a history stop reading on purpose, so it need not end at rest",
 	"OttlaGroupLostRecords":       "the alert reports a past event, and needs the samples of a day",
 	"OttlaGroupDown":              "the alert needs the samples of 12 hours",
 	"OttlaGroupOffsetsExpireSoon": "the groups of a history stop reading on purpose, so it need not end at rest",

@@ -79,3 +79,11 @@ tests:
       - {series: 'ottla_investigate_source_state{cluster="rollout", source="acls", state="denied"}', values: 1x960}
     promql_expr_test:
       - {eval_time: 80h, expr: 'count_over_time(ALERTS{alertstate="firing"}[80h])', exp_samples: []}
+  - name: a leak fills a heap whose size is only assumed
+    interval: 5m
+    input_series:
+      - {series: 'ottla_investigate_level{cluster="a"}', values: 1x300}
+      - {series: 'ottla_investigate_time_to_oom_seconds{cluster="a", broker="1"}', values: 100000-300x300}
+      - {series: 'ottla_investigate_heap_max_bytes{cluster="a", broker="1", known="false"}', values: 6442450944x300}
+    promql_expr_test:
+      - {eval_time: 1d, expr: 'count by (alertname) (ALERTS{alertstate="firing"})', exp_samples: [{labels: '{alertname="KafkaProducerLeakArmed"}', value: 1}]}

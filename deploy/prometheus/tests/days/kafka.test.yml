@@ -79,3 +79,12 @@ tests:
       - {series: 'kafka_server_replicamanager_produceridcount{job="grows"}', values: 150000+75x2304}
     promql_expr_test:
       - {eval_time: 8d, expr: 'count_over_time(ALERTS{alertstate="firing"}[8d])', exp_samples: []}
+  - name: a leak takes 4% of the heap a day, so that each day looks like the one before
+    interval: 5m
+    input_series:
+      - {series: 'jvm_memory_max_bytes{job="slow", area="heap"}', values: 7.2e9x1440}
+      - {series: 'jvm_memory_pool_collection_used_bytes{job="slow", pool="G1 Old Gen"}', values: 4.32e9+1e6x1440}
+    promql_expr_test:
+      - {eval_time: 3d, expr: 'count(ALERTS{alertstate="firing"})', exp_samples: []}
+      # The heap is 77% full, and reaches 90% in three days.
+      - {eval_time: 4d6h, expr: 'count(ALERTS{alertname="KafkaHeapFullThisWeek", alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
