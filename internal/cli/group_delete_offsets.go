@@ -179,8 +179,7 @@ func (f *clientFlags) unsubscribedAdvice(g query.Group, topics []string) (lines 
 	}
 	for _, topic := range topics {
 		command := f.command("group delete-offsets --topic %s --execute", phrase.ShellWord(topic))
-		lines = append(lines, fmt.Sprintf("no member subscribes to %s: its consumer has died, or the topic is retired; "+
-			"check for a dead consumer first, and only if the topic is retired, %s: %s %s",
+		lines = append(lines, fmt.Sprintf("no member subscribes to %s: its consumer has died, or the topic is retired; check for a dead consumer first, and only if the topic is retired, %s: %s %s",
 			phrase.Typed(topic), action, command, phrase.LastArgument(g.Name)))
 	}
 	return lines

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -115,6 +116,25 @@ func TestOverviewOfReportedBacklogs(t *testing.T) {
 	s.get("/", "The offsets of g in t expire in 2 hours")
 	s.get("/group?name=g", "Time left 2 h until the offsets of t expire", "not until retention")
 	s.get("/groups", "offsets expire in 2 h")
+}
+
+func TestOverviewOfDeadListenerOnAnotherKafka(t *testing.T) {
+	t.Parallel()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	s := siteFor(t, cluster.ListenAddrs()[0])
+	for _, topic := range []string{"orders", "refunds"} {
+		s.topic(topic, 1, kgo.StringRecord("a"), kgo.StringRecord("b"))
+		s.commit("shop", topic, 0)
+	}
+	member := s.connect(cluster.ListenAddrs()[0], kgo.ConsumerGroup("shop"), kgo.ConsumeTopics("orders"))
+	s.must(member.PollFetches(t.Context()).Err())
+	s.get("/", "not No member subscribes")
+	s.console.AgeStalls(10 * time.Minute)
+	s.get("/", "shop has unread records in refunds. No member subscribes to refunds", "not subscribes to orders")
 }
 
 func TestColumnsOfLists(t *testing.T) {

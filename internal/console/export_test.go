@@ -44,3 +44,12 @@ func FormPage(action string) string {
 	_, at, _ := formPage(action)
 	return at
 }
+
+// AgeStalls makes the positions that the console has seen older by d.
+func (c *Console) AgeStalls(d time.Duration) {
+	c.stalls.Lock()
+	defer c.stalls.Unlock()
+	for _, v := range c.stalls.samples {
+		v.state.since = v.state.since.Add(-d)
+	}
+}

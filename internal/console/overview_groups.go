@@ -266,8 +266,7 @@ func unsubscribedAdvice(d *query.GroupDetail, topic string) string {
 	if !d.HasLeft(topic) {
 		return ""
 	}
-	return " No member subscribes to " + topic + ": its consumer has died, or the topic is retired." +
-		" Check for a dead consumer before you delete the offsets."
+	return " No member subscribes to " + topic + ": its consumer has died, or the topic is retired. Check for a dead consumer before you delete the offsets."
 }
 
 // lossAdvice returns unsubscribedAdvice for the first topic that has both a loss and no subscriber.

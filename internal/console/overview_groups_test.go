@@ -1,6 +1,7 @@
 package console
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -12,6 +13,7 @@ import (
 
 	"ottla/internal/client/query"
 	"ottla/internal/protocol/backlog"
+	"ottla/internal/protocol/sources"
 )
 
 func bareRequest() *request {
@@ -28,13 +30,16 @@ func stoppedGroup(name string, abandoned bool, topic backlog.Topic) *query.Group
 	}
 }
 
-// findingsOn returns the overview's findings on a group, the most urgent first.
+// findingsOn returns the overview's findings on a group.
 func findingsOn(d *query.GroupDetail) []finding {
 	if !looksTroubled(d) {
 		return nil
 	}
-	stalled, lost, deadlines := bareRequest().checkGroups(&groupSurvey{listed: 1, suspects: []*query.GroupDetail{d}})
-	return newOverviewPage([]*check{stalled, lost, deadlines}).Findings
+	var c check
+	r := bareRequest()
+	r.checkLosses(d, &c, &c)
+	r.checkStall(d, &c)
+	return c.findings
 }
 
 func TestOverviewShowsIncidentsThatLookExempt(t *testing.T) {
@@ -100,6 +105,9 @@ func TestOverviewHasThresholdsOfAlerts(t *testing.T) {
 	}
 	if names := "^" + inRule(t, "OttlaGroupStalled", `group!~"(.*?)"`) + "$"; names != oneOffName.String() {
 		t.Errorf("the groups %s are exempt, but %s in the rule", oneOffName, names)
+	}
+	if share := inRule(t, "OttlaConnectionsNearLimit", `>= ([\d.]+) `); share != fmt.Sprint(sources.CrowdedShare) {
+		t.Errorf("connections run out at %v of their limit, but at %s in the rule", sources.CrowdedShare, share)
 	}
 
 	const whole int64 = 1_200_000
