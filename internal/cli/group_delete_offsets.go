@@ -103,7 +103,7 @@ func (f *clientFlags) deleteOffsets(
 		}
 	}
 	if doc.Former != "" && (err != nil || f.Output != output.JSON) {
-		defer fmt.Fprintf(f.Env.Stderr, "to restore these former offsets, save them in a file, stop the group's members, and pass it to reset-offsets --from-file:\n%s", doc.Former)
+		defer fmt.Fprintf(f.Env.Stderr, "%s\n%s", restoreHeading, doc.Former)
 	}
 	if err != nil {
 		return deletionError(name, err)

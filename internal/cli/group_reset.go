@@ -30,7 +30,8 @@ type resetFlags struct {
 	execute, dryRun, export  bool
 	datetime, duration, file string
 	reset                    query.Reset
-	fromFile                 offsetsByGroup
+	fromFile                 []offsetLine
+	offsets                  offsetsByGroup     // those of fromFile for the groups that are reset
 	partitionsByTopic        map[string][]int32 // nil list: all partitions
 	several                  bool               // the command line does not specify exactly one group
 	former                   strings.Builder    // the former offsets for standard error
@@ -196,11 +197,10 @@ func (f *clientFlags) resetGroups(cmd *cobra.Command, names []string, r *resetFl
 			return err
 		}
 	}
-	if r.fromFile != nil && len(r.topics) > 0 {
-		if !f.Env.Script.IsForGroups() {
-			return exit.Usage(errors.New("--topic cannot be combined with --from-file, which resets every partition in the file"))
+	if r.fromFile != nil {
+		if err := f.selectFromFile(names, r); err != nil {
+			return err
 		}
-		f.PrintWarning("--topic is ignored: --from-file resets every partition in the file")
 	}
 	docs, errs := []*resetDocument{}, []error(nil)
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) { // a group that is named twice is shifted once
@@ -229,6 +229,25 @@ func (f *clientFlags) resetGroups(cmd *cobra.Command, names []string, r *resetFl
 	return errors.Join(errs...)
 }
 
+// selectFromFile sets r.offsets, and warns of the input that has no effect.
+func (f *clientFlags) selectFromFile(groups []string, r *resetFlags) error {
+	if len(r.topics) > 0 {
+		if !f.Env.Script.IsForGroups() {
+			return exit.Usage(errors.New("--topic cannot be combined with --from-file, which resets every partition in the file"))
+		}
+		f.PrintWarning("--topic is ignored: --from-file resets every partition in the file")
+	}
+	offsets, skipped, err := selectOffsets(r.fromFile, groups)
+	if err != nil {
+		return exit.Usage(fmt.Errorf("--from-file: %s: %w", r.file, err))
+	}
+	if skipped > 0 {
+		f.PrintWarning(fmt.Sprintf("%s: skipped %s of other groups", r.file, output.Quantity(skipped, "line")))
+	}
+	r.offsets = offsets
+	return nil
+}
+
 // resetGroup plans the reset of one group, and commits it with --execute. If the broker rejects single partitions, it
 // returns both a document and an error.
 func (f *clientFlags) resetGroup(ctx context.Context, c *query.Client, name string, r *resetFlags) (*resetDocument, error) {
@@ -237,7 +256,7 @@ func (f *clientFlags) resetGroup(ctx context.Context, c *query.Client, name stri
 		return nil, err
 	}
 	g, reset := details[0], r.reset
-	reset.Topics, reset.Offsets = r.partitionsByTopic, r.fromFile.of(name)
+	reset.Topics, reset.Offsets = r.partitionsByTopic, r.offsets[name]
 	if r.share {
 		if err := g.CheckShare(); err != nil {
 			return nil, groupError(name, err)
@@ -250,7 +269,7 @@ func (f *clientFlags) resetGroup(ctx context.Context, c *query.Client, name stri
 		return nil, describeError(g)
 	case !isNew && g.State != "Empty":
 		return nil, fmt.Errorf("group %s is in state %s; offsets can only be reset while a group has no members", phrase.Typed(name), g.State)
-	case reset.To == query.ToOffsets && reset.Offsets == nil:
+	case reset.To == query.ToOffsets && len(reset.Offsets) == 0:
 		return nil, fmt.Errorf("group %s: %s has no offsets for this group", phrase.Typed(name), r.file)
 	}
 	if n := query.WaitingLetters(g.Positions); n > 0 {

@@ -96,6 +96,27 @@ func (q *workQueue) undo(groups, reset, former, replaced string) {
 	}
 }
 
+func TestUndoFromStandardError(t *testing.T) {
+	broker := withRecords(t).ListenAddrs()[0]
+	reset := func(args ...string) (out, errs string) {
+		t.Helper()
+		args = append([]string{"group", "reset-offsets", "a", "--execute", "--export", "-b", broker}, args...)
+		code, out, errs := client(nil, "", args...)
+		if code != exitOK {
+			t.Fatalf("%q: exit code %d: %s", args, code, errs)
+		}
+		return out, errs
+	}
+	reset("--topic", "t:0", "--to-offset", "3")
+	_, saved := reset("--from-file", write(t, "new.csv", "a ,t,0,9\nb,t,0,1\nc,t,0,1\n"))
+	if !strings.Contains(saved, "new.csv: skipped 2 lines of other groups") {
+		t.Errorf("the reset has printed %q", saved)
+	}
+	if out, _ := reset("--from-file", write(t, "undo.txt", saved)); out != "t,0,3\n" {
+		t.Errorf("the undo has set %q", out)
+	}
+}
+
 func TestUndoReset(t *testing.T) {
 	for name, x := range map[string]struct{ groups, former, replaced string }{
 		"consumer group": {"g", "jobs,0,1\njobs,1,none\n", "jobs,0,3\njobs,1,0\n"},
