@@ -51,6 +51,7 @@ var keyChoices = map[string][]string{
 // ParseBrokerConfig parses KEY=VALUE. A duration or a size may have a unit, as in 4h or 128MiB.
 func ParseBrokerConfig(assignment string) (BrokerConfigs, error) {
 	key, text, _ := strings.Cut(assignment, "=")
+	key = strings.TrimSpace(key)
 	if !slices.Contains(BrokerConfigKeys, key) {
 		return nil, fmt.Errorf("want KEY=VALUE with one of the keys %s", strings.Join(BrokerConfigKeys, ", "))
 	}
@@ -62,14 +63,20 @@ func ParseBrokerConfig(assignment string) (BrokerConfigs, error) {
 }
 
 func parseValue(key, text string) (string, error) {
+	items := strings.Split(text, ",")
+	for i, item := range items {
+		items[i] = strings.TrimSpace(item) // as Kafka does
+	}
+	text = strings.Join(items, ",")
 	if choices := keyChoices[key]; choices != nil {
+		text = strings.ToLower(text)
 		if !slices.Contains(choices, text) {
 			return "", errors.New("want " + strings.Join(choices, " or "))
 		}
 		return text, nil
 	}
 	if key == keyLogDirs {
-		if slices.Contains(strings.Split(text, ","), "") {
+		if slices.Contains(items, "") {
 			return "", errors.New("want directories that are separated by commas")
 		}
 		return text, nil

@@ -329,7 +329,7 @@ func (p *parser) brokerConfigs(n *yaml.Node, key string) (out evidence.BrokerCon
 	var assignments []string
 	if m := resolve(n); m.Kind == yaml.MappingNode {
 		for _, f := range p.fields(m, key, evidence.BrokerConfigKeys) {
-			assignments = append(assignments, f.key+"="+p.text(f.value, f.key))
+			assignments = append(assignments, f.key+"="+strings.Join(p.list(f.value, f.key), ","))
 		}
 	} else {
 		assignments = p.list(n, key)
@@ -421,10 +421,10 @@ func (p *parser) number(n *yaml.Node, key string, least, most int64) int64 {
 }
 
 func (p *parser) boolean(n *yaml.Node, key string) bool {
-	switch p.text(n, key) {
-	case "true":
+	switch strings.ToLower(p.text(n, key)) {
+	case "true", "yes", "on": // Ansible and PyYAML follow YAML 1.1, which has all of these.
 		return true
-	case "false":
+	case "false", "no", "off":
 		return false
 	}
 	p.wrong(at(n, "%s: want true or false", key))

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"maps"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -55,6 +56,28 @@ func TestParse(t *testing.T) {
 	o, err := p.Options(LevelSweep, "ottla test")
 	if err != nil || !o.CounterOnly || o.TimeMax != 90*time.Second || o.BytesMax != 32<<20 {
 		t.Errorf("options %+v, %v", o, err)
+	}
+}
+
+func TestParseAcceptsUsualSpellings(t *testing.T) {
+	for _, policy := range []string{"compact, delete", "[compact, delete]"} {
+		c, err := Parse([]byte(`
+clusters:
+  - name: a
+    bootstrap: b.example.com:9092
+    compact-headers: True
+    broker-config:
+      log.cleaner.enable: False
+      log.dirs: /a, /B
+      cleanup.policy: `+policy), "", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		given := c.Clusters[0].Given
+		want := map[string]string{"log.cleaner.enable": "false", "log.dirs": "/a,/B", "cleanup.policy": "compact,delete"}
+		if !given.CompactHeaders || !maps.Equal(given.BrokerConfigs, want) {
+			t.Errorf("%s: got %+v", policy, given)
+		}
 	}
 }
 
