@@ -39,6 +39,10 @@ type publicKeyFields struct {
 // parseKeys returns the keys of a JSON Web Key Set that can verify a signature. It skips all other entries (RFC 7517,
 // section 5). If no key remains, the error has the reasons.
 func parseKeys(b []byte) ([]jose.JSONWebKey, error) {
+	b, err := userfile.Text(b)
+	if err != nil {
+		return nil, fmt.Errorf("invalid JSON Web Key Set: %w", err)
+	}
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}

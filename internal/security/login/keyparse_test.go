@@ -99,3 +99,16 @@ func TestRejectedKeySetNamesTheCause(t *testing.T) {
 		t.Errorf("want a short error for many long entries, got %v", err)
 	}
 }
+
+func TestKeySetSavedOnWindows(t *testing.T) {
+	text := keySetOf(t, map[string]crypto.Signer{"ec": testKeys().ec})
+	wide := []byte{0xff, 0xfe}
+	for _, c := range text {
+		wide = append(wide, c, 0)
+	}
+	for name, file := range map[string][]byte{"UTF-8": append([]byte("\ufeff"), text...), "UTF-16": wide} {
+		if keys, err := parseKeys(file); err != nil || len(keys) != 1 || !testKeys().ec.PublicKey.Equal(keys[0].Key) {
+			t.Errorf("%s: %v, %v", name, keys, err)
+		}
+	}
+}
