@@ -113,6 +113,9 @@ func claimedUser(token, userClaim string) (User, error) {
 	if err != nil || parsed.UnsafeClaimsWithoutVerification(&standard, &all) != nil {
 		return User{}, errors.New("the token is not a signed JWT") // The parser's error may quote the token.
 	}
+	if err := login.CheckTokenType(parsed.Headers[0]); err != nil { // The cluster may not check the type.
+		return User{}, err
+	}
 	if standard.Expiry == nil {
 		return User{}, errors.New("the token lacks an expiry time (exp)")
 	}

@@ -93,6 +93,9 @@ func (t *tokenValidator) validate(token string, now time.Time) (*subject, error)
 	if err != nil {
 		return nil, err
 	}
+	if err := CheckTokenType(signed.Signatures[0].Header); err != nil { // The compact form has exactly one signature.
+		return nil, err
+	}
 	payload, err := t.keys.verify(signed)
 	if err != nil {
 		return nil, err
@@ -116,6 +119,17 @@ func (t *tokenValidator) validate(token string, now time.Time) (*subject, error)
 		return nil, fmt.Errorf("the claim %q contains no user name", claim)
 	}
 	return &subject{name: name, until: claims.Expiry.Time()}, nil
+}
+
+// CheckTokenType rejects the token by which an OpenID provider announces a sign-out. It has the signature, issuer,
+// audience and subject of an ID token, so only its type shows that it is no login.
+func CheckTokenType(h jose.Header) error {
+	kind, _ := h.ExtraHeaders[jose.HeaderType].(string)
+	// The type is a media type, which ignores case, and whose prefix is optional (RFC 7515, section 4.1.9).
+	if strings.TrimPrefix(strings.ToLower(kind), "application/") == "logout+jwt" {
+		return errors.New("the token has the type logout+jwt, which is not valid for a login")
+	}
+	return nil
 }
 
 func (t *tokenValidator) check(c *jwt.Claims, now time.Time) error {
