@@ -29,7 +29,9 @@ import (
 var issuerKey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 
 // tokenOf returns a valid token of the user, in which the given pairs replace claims.
-func tokenOf(user string, pairs ...any) string {
+func tokenOf(user string, pairs ...any) string { return typedToken("JWT", user, pairs...) }
+
+func typedToken(kind, user string, pairs ...any) string {
 	now := time.Now().Unix()
 	claims := map[string]any{"iss": "provider", "aud": "kafka", "sub": user, "email": user, "iat": now - 60, "exp": now + 3600}
 	for i := 0; i < len(pairs); i += 2 {
@@ -37,7 +39,7 @@ func tokenOf(user string, pairs ...any) string {
 	}
 	payload, _ := json.Marshal(claims)
 	encode := base64.RawURLEncoding.EncodeToString
-	text := encode([]byte(`{"alg":"EdDSA","kid":"1"}`)) + "." + encode(payload)
+	text := encode([]byte(`{"alg":"EdDSA","kid":"1","typ":"`+kind+`"}`)) + "." + encode(payload)
 	return text + "." + encode(ed25519.Sign(issuerKey, []byte(text)))
 }
 
@@ -118,6 +120,34 @@ func TestTokensAreVerifiedAsByTheListener(t *testing.T) {
 		// A token must not become a session, which would outlive it.
 		s.bearing(olga).want(http.StatusUnauthorized, "/signin", form("name", "olga", "password", olga))
 	})
+}
+
+func TestLogoutTokenIsNoLogin(t *testing.T) {
+	t.Parallel()
+	own := tokenSite(t)
+	// This console logs in with a good token, so it stands for one whose cluster does not check the type.
+	lenient := passingOn(t, own.node.Addrs()[1], nil, func(string) sasl.Mechanism {
+		return connection.WithToken(tokenOf("olga"))
+	})
+	for _, s := range []*site{own, lenient} {
+		s.bearing(typedToken("at+jwt", "olga")).get("/topics", "salaries")
+		for _, kind := range []string{"logout+jwt", "Logout+JWT", "Application/logout+jwt"} {
+			s.bearing(typedToken(kind, "olga")).want(http.StatusUnauthorized, "/topics", nil, "not salaries")
+		}
+	}
+}
+
+// The sizes are those of a person with several hundred groups, which the proxy sends in three headers.
+func TestHeadersOfAPersonWithManyGroups(t *testing.T) {
+	t.Parallel()
+	s := tokenSite(t)
+	groups := strings.Repeat("g", 20<<10)
+	visit := func(cookieBytes int) *site {
+		cookie := "_oauth2_proxy=" + strings.Repeat("c", cookieBytes)
+		return s.bearing(tokenOf("ann", "groups", groups), "X-Forwarded-Groups", groups, "Cookie", cookie)
+	}
+	visit(75<<10).get("/topics", "orders", "not salaries")
+	visit(85<<10).want(http.StatusRequestHeaderFieldsTooLarge, "/topics", nil, "limit is 128 KiB", "fewer groups")
 }
 
 func TestWorkEndsWithTheToken(t *testing.T) {

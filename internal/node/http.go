@@ -20,7 +20,6 @@ import (
 
 const (
 	httpHeaderTimeout = 5 * time.Second
-	httpHeaderBytes   = 16 << 10
 	httpIdleTimeout   = time.Minute
 	httpStopTimeout   = time.Second
 )
@@ -70,7 +69,11 @@ func healthy(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }
 // serveHandler starts the HTTP server on the bound address.
 func (n *Node) serveHandler(handler http.Handler) {
 	l, _ := n.config.HTTP()
-	n.http = &http.Server{Handler: handler, ReadTimeout: httpHeaderTimeout}
+	n.http = &http.Server{
+		Handler:        limitHeaders(handler, n.logger),
+		ReadTimeout:    httpHeaderTimeout,
+		MaxHeaderBytes: httpHeaderReadMax,
+	}
 	slots := &httpSlots{max: n.files.http, unusedMin: httpUnusedMin, closesNew: true}
 	n.startHTTP(n.http, l, n.httpBound, slots, func(err error) {
 		n.logger.Error("the HTTP listener failed; metrics and health checks are unavailable until the broker restarts", "address", n.HTTPAddr(), "error", err)
@@ -79,7 +82,7 @@ func (n *Node) serveHandler(handler http.Handler) {
 
 // startHTTP completes a server with the limits and the TLS settings of its listener, and starts it.
 func (n *Node) startHTTP(s *http.Server, l config.Listener, bound net.Listener, slots *httpSlots, failed func(error)) {
-	s.ReadHeaderTimeout, s.MaxHeaderBytes, s.IdleTimeout = httpHeaderTimeout, httpHeaderBytes, httpIdleTimeout
+	s.ReadHeaderTimeout, s.IdleTimeout = httpHeaderTimeout, httpIdleTimeout
 	serve := s.Serve
 	if l.TLS {
 		s.TLSConfig = n.certificates[l.Name].TLS()

@@ -108,9 +108,10 @@ func (s *schemaRegistry) start() {
 		o.Hosts = s.hostNames(l, "schema.registry.hosts")
 	}
 	s.web = &http.Server{
-		Handler:      registry.NewHandler(o),
-		ReadTimeout:  registryReadTimeout,
-		WriteTimeout: registryWriteTimeout,
+		Handler:        registry.NewHandler(o),
+		ReadTimeout:    registryReadTimeout,
+		WriteTimeout:   registryWriteTimeout,
+		MaxHeaderBytes: registryHeaderBytesMax,
 	}
 	s.startHTTP(s.web, l, s.bound, &httpSlots{max: s.files.registry, unusedMin: httpUnusedMin}, func(err error) {
 		s.logger.Error("the listener of the schema registry failed, and is unavailable until the broker restarts",
