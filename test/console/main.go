@@ -173,7 +173,7 @@ func (s *session) broker(
 		return nil, err
 	}
 	o.Binary = *ottla
-	o.Listeners = []string{protocol + "://" + o.Address}
+	o.Listeners = append([]string{protocol + "://" + o.Address}, o.Listeners...)
 	o.Data = filepath.Join(s.dir, name)
 	o.Log = filepath.Join(s.dir, name+".log")
 	ctx, cancel := context.WithTimeout(ctx, startMax)

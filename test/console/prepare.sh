@@ -83,8 +83,8 @@ teams() {
     ottla consume "${team%:*}" --group "${team#*:}" --from start -n 10
     ottla topic delete-records "${team%:*}:0:60"
   done
-  ottla acl add --user olga --operation all --topic '*' --group '*' --cluster
-  for user in ann brief; do ottla acl add --user $user --operation read --topic orders --group billing; done
+  ottla acl add --user olga@example.com --operation all --topic '*' --group '*' --cluster
+  for user in ann brief; do ottla acl add --user "$user@example.com" --operation read --topic orders --group billing; done
 }
 
 "$1"

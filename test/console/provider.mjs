@@ -29,6 +29,7 @@ const provider = new Provider(issuer, {
   jwks: { keys: [{ ...privateKey.export({ format: "jwk" }), ...header }] },
   cookies: { keys: ["only for this test"] },
   claims: { email: ["email", "email_verified"] },
+  conformIdTokenClaims: false, // puts the address into the ID token, as common providers do
   findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, email: `${sub}@example.com`, email_verified: true }) }),
   issueRefreshToken: () => true,
   ttl: { IdToken: (_, token) => (token.available.sub === "brief" ? shortLife : longLife) },

@@ -53,21 +53,21 @@ func (s *session) signOn(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, walkMax)
 	defer cancel()
 	o := &signOn{session: s, home: filepath.Join(s.dir, "sso")}
-	var forBroker, forShared, forKafka string
-	if err := harness.FreeAddresses(&o.provider, &forBroker, &forShared, &forKafka); err != nil {
+	var people, forBroker, forShared, forKafka string
+	if err := harness.FreeAddresses(&o.provider, &people, &forBroker, &forShared, &forKafka); err != nil {
 		return err
 	}
 	if err := o.startProvider(ctx, forBroker, forShared, forKafka); err != nil {
 		return err
 	}
-	b, err := o.startBroker(ctx)
+	b, err := o.startBroker(ctx, people)
 	if err != nil {
 		return err
 	}
 	if err := o.startProxy(ctx, "broker", forBroker, b.HTTP); err != nil {
 		return err
 	}
-	if err := o.startConsole(ctx, "shared", forShared, b.Address); err != nil {
+	if err := o.startConsole(ctx, "shared", forShared, people); err != nil {
 		return err
 	}
 	if os.Getenv("LONG_TESTS") == "1" {
@@ -121,14 +121,26 @@ func (o *signOn) block(language string) string {
 	return text
 }
 
-func (o *signOn) startBroker(ctx context.Context) (*harness.Target, error) {
+// settings returns those of the guide's settings that match a pattern, without TLS. It adds the listener for services,
+// which the guide assumes.
+func (o *signOn) settings(pattern string) []string {
+	guide := strings.ReplaceAll(o.block("properties"), "SASL_SSL", "SASL_PLAINTEXT")
+	return append(regexp.MustCompile(`(?m)^(`+pattern+`).*`).FindAllString(guide, -1),
+		"sasl.enabled.mechanisms=OAUTHBEARER",
+		"sasl.oauthbearer.expected.issuer=https://"+o.provider,
+		"sasl.oauthbearer.expected.audience=kafka")
+}
+
+func (o *signOn) startBroker(ctx context.Context, people string) (*harness.Target, error) {
 	token, err := os.ReadFile(o.home + "/admin.token")
 	if err != nil {
 		return nil, err
 	}
 	b, err := o.broker(ctx, "sso/ottla", "SASL_PLAINTEXT", harness.Options{
-		Env:      []string{"SSL_CERT_FILE=" + o.home + "/ca.pem"},
-		Settings: append(strings.Fields(o.block("properties")), "super.users=User:admin"),
+		Env:       []string{"SSL_CERT_FILE=" + o.home + "/ca.pem"},
+		Listeners: []string{"PEOPLE://" + people},
+		Settings: append(o.settings(`listener\.|authorizer|console|metrics`), "super.users=User:admin",
+			"sasl.oauthbearer.jwks.endpoint.url=https://"+o.provider+"/jwks"),
 	}, kgo.SASL(oauth.Auth{Token: string(token)}.AsMechanism()))
 	if err != nil {
 		return nil, err
@@ -140,24 +152,27 @@ func (o *signOn) addTeams(ctx context.Context, address string) error {
 	return run(ctx, "bash test/console/prepare.sh teams", "BOOTSTRAP="+address, "TOKEN="+o.home+"/admin.token")
 }
 
-// startKafka starts Apache Kafka with the guide's issuer and audiences, and a console for it.
+// startKafka starts Apache Kafka with the guide's listener for people, and a console for it.
 func (o *signOn) startKafka(ctx context.Context, proxy string) error {
-	var secured string
-	if err := harness.FreeAddresses(&secured); err != nil {
+	var secured, people string
+	if err := harness.FreeAddresses(&secured, &people); err != nil {
 		return err
 	}
-	const prefix = "listener.name.sasl_plaintext.oauthbearer.sasl."
 	const library = "org.apache.kafka.common.security.oauthbearer."
 	keys := "file://" + o.home + "/jwks.json"
-	settings := slices.Concat(harness.KafkaSmall, regexp.MustCompile(`(?m)^(sasl\.(enabled|.*expected)|authorizer).*`).
-		FindAllString(o.block("properties"), -1))
+	settings := slices.Concat(harness.KafkaSmall, o.settings(`listener\.name\..*(enabled|expected|claim)|authorizer`))
+	for _, listener := range []string{"sasl_plaintext", "people"} {
+		prefix := "listener.name." + listener + ".oauthbearer.sasl."
+		settings = append(settings, prefix+"jaas.config="+library+"OAuthBearerLoginModule required;",
+			prefix+"server.callback.handler.class="+library+"OAuthBearerValidatorCallbackHandler")
+	}
 	k, err := harness.StartKafka(ctx, harness.KafkaOptions{
 		Dir:       filepath.Join(o.home, "kafka"),
 		JVM:       []string{"-Xmx256m", "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=" + keys},
-		Listeners: []string{"SASL_PLAINTEXT://" + secured},
+		Listeners: []string{"SASL_PLAINTEXT://" + secured, "PEOPLE://" + people},
 		Settings: append(settings, "super.users=User:admin;User:ANONYMOUS", "sasl.oauthbearer.jwks.endpoint.url="+keys,
-			prefix+"jaas.config="+library+"OAuthBearerLoginModule required;",
-			prefix+"server.callback.handler.class="+library+"OAuthBearerValidatorCallbackHandler"),
+			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,"+
+				"SASL_PLAINTEXT:SASL_PLAINTEXT,PEOPLE:SASL_PLAINTEXT"),
 	})
 	if err != nil {
 		return err
@@ -166,7 +181,7 @@ func (o *signOn) startKafka(ctx context.Context, proxy string) error {
 	if err := o.addTeams(ctx, secured); err != nil {
 		return err
 	}
-	return o.startConsole(ctx, "kafka", proxy, secured)
+	return o.startConsole(ctx, "kafka", proxy, people)
 }
 
 // startConsole runs the guide's command for another cluster, and a proxy in front of it.
@@ -176,7 +191,7 @@ func (o *signOn) startConsole(ctx context.Context, name, proxy, broker string) e
 		return err
 	}
 	command, err := replaceEach(o.block("sh needs=kafka"), map[string]string{
-		"SASL_SSL://kafka.example.com:9093": broker, "127.0.0.1:9464": address, "ottla console": `exec "$0" console`,
+		"SASL_SSL://kafka.example.com:9094": broker, "127.0.0.1:9464": address, "ottla console": `exec "$0" console`,
 	})
 	if err != nil {
 		return err
@@ -247,7 +262,7 @@ func (o *signOn) checkLogs() error {
 	return nil
 }
 
-var signOutEvent = regexp.MustCompile(`User:ann .*console\.logout`)
+var signOutEvent = regexp.MustCompile(`User:ann@example\.com .*console\.logout`)
 
 // replaceEach adapts a recipe of the manual. It fails if the recipe lacks one of the texts.
 func replaceEach(recipe string, replacements map[string]string) (string, error) {
