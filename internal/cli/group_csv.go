@@ -23,8 +23,7 @@ import (
 // These lines precede the former offsets on standard error, which people save as it is.
 const (
 	undoHeading    = "to undo the reset, save these former offsets in a file, and pass it to --from-file:"
-	restoreHeading = "to restore these former offsets, save them in a file, stop the group's members, " +
-		"and pass it to reset-offsets --from-file:"
+	restoreHeading = "to restore these former offsets, save them in a file, stop the group's members, and pass it to reset-offsets --from-file:"
 )
 
 // offsetLine is one line of a CSV file.
@@ -59,8 +58,7 @@ func selectOffsets(lines []offsetLine, groups []string) (selected offsetsByGroup
 			continue
 		}
 		if before, found := own[l.partition]; found && before.group != l.group && before.offset != l.offset {
-			return nil, 0, fmt.Errorf("lines %d and %d have different offsets for one partition, and their groups %q "+
-				"and %q differ only in spaces; remove one of them", before.number, l.number, before.group, l.group)
+			return nil, 0, fmt.Errorf("lines %d and %d have different offsets for one partition, and their groups %q and %q differ only in spaces; remove one of them", before.number, l.number, before.group, l.group)
 		}
 		own[l.partition] = l
 	}
@@ -172,8 +170,7 @@ func withoutMessages(text string) (string, error) {
 	}
 	for i, line := range lines {
 		if i > heading && isHeading(line) {
-			return "", fmt.Errorf("lines %d and %d start the former offsets of different commands; "+
-				"keep only those that you want to restore", heading+1, i+1)
+			return "", fmt.Errorf("lines %d and %d start the former offsets of different commands; keep only those that you want to restore", heading+1, i+1)
 		}
 		if (i <= heading || strings.HasPrefix(line, "ottla: ")) && !lastColumns.MatchString(line) {
 			lines[i] = ""

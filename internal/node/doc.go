@@ -18,7 +18,8 @@
 //
 //   - Startup and shutdown: node.go, stop.go, banner.go, running.go, and stepped.go for tests.
 //   - Settings: settings.go, defaults.go, groupconfig.go, memory.go.
-//   - Listeners and their limits: listen.go, machine.go, http.go, httpslots.go, connections.go, filebudget.go.
+//   - Listeners and their limits: listen.go, machine.go, http.go, httpheaders.go, httpslots.go,
+//     connections.go, filebudget.go.
 //   - Certificates, users, ACLs and quotas: security.go, certificates.go, access.go, quotas.go.
 //   - Logs and metrics: logger.go, audit.go, gauges.go, topicgauges.go, metricsaccess.go, status.go.
 //   - The console: console*.go, schemas.go.

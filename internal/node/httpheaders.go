@@ -38,9 +38,7 @@ func limitHeaders(next http.Handler, logger *slog.Logger) http.Handler {
 			logger.Warn("HTTP request rejected: its headers are too large",
 				"client", r.RemoteAddr, "bytes", size, "limit", httpHeaderBytesMax, "omitted", omitted)
 		}
-		message := fmt.Sprintf("The headers of this request have %d bytes, and the limit is %d KiB. "+
-			"Delete this site's cookies, or have your identity provider put fewer groups into the token.",
-			size, httpHeaderBytesMax>>10)
+		message := fmt.Sprintf("The headers of this request have %d bytes, and the limit is %d KiB. Delete this site's cookies, or have your identity provider put fewer groups into the token.", size, httpHeaderBytesMax>>10)
 		http.Error(w, message, http.StatusRequestHeaderFieldsTooLarge)
 	})
 }

@@ -18,7 +18,7 @@ func TestLargeHeadersAreLoggedOnceAMinute(t *testing.T) {
 		r.Header.Set("Cookie", strings.Repeat("secret", httpHeaderBytesMax/5))
 		for range 4 {
 			handler.ServeHTTP(httptest.NewRecorder(), r)
-			time.Sleep(25 * time.Second)
+			<-time.After(25 * time.Second)
 		}
 		got := log.String()
 		if strings.Count(got, "\n") != 2 || !strings.Contains(got, "omitted=2") || strings.Contains(got, "secret") {

@@ -171,8 +171,7 @@ func (o *signOn) startKafka(ctx context.Context, proxy string) error {
 		JVM:       []string{"-Xmx256m", "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=" + keys},
 		Listeners: []string{"SASL_PLAINTEXT://" + secured, "PEOPLE://" + people},
 		Settings: append(settings, "super.users=User:admin;User:ANONYMOUS", "sasl.oauthbearer.jwks.endpoint.url="+keys,
-			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,"+
-				"SASL_PLAINTEXT:SASL_PLAINTEXT,PEOPLE:SASL_PLAINTEXT"),
+			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,PEOPLE:SASL_PLAINTEXT"),
 	})
 	if err != nil {
 		return err
