@@ -44,6 +44,7 @@ const (
 var auditedRoutes = map[string]audited{
 	"GET /messages":           {audit.ConsoleBrowse, "topic", "topic", rangeFields},
 	"GET /messages/stream":    {audit.ConsoleBrowse, "topic", "topic", rangeFields},
+	"GET /messages/newest":    {audit.ConsoleBrowse, "topic", "topic", ""},
 	"GET /messages/download":  {audit.ConsoleDownload, "topic", "topic", rangeFields + " as"},
 	"GET /messages/forward":   {audit.ConsoleCount, "topic", "topic", rangeFields},
 	"GET /message":            {audit.ConsoleRecordRead, "topic", "topic", recordFields},

@@ -80,6 +80,9 @@ func TestAuditTrail(t *testing.T) {
 	}{
 		{"/topics", nil, ""},
 		{"/messages?topic=t", nil, "console.records.browse ok topic t"},
+		{"/topic?name=t", nil, ""},
+		{"/messages/newest?topic=t", nil, "console.records.browse ok topic t"},
+		{"/messages/newest?topic=absent", nil, "console.records.browse refused topic absent"},
 		{"/messages?topic=absent", nil, "console.records.browse refused topic absent"},
 		{"/messages?topic=t&search=hunter2", nil, ""},
 		{"/messages/stream?topic=t&search=hunter2", nil, "console.records.search ok topic t"},

@@ -171,6 +171,8 @@ func routes() []route {
 		{pattern: "POST /topic/empty", handle: (*request).emptyTopic, needs: "DELETE topic name"},
 		{pattern: "GET /messages", handle: (*request).messages, needs: "READ topic topic"},
 		{pattern: "GET /messages/stream", handle: (*request).streamMessages, streams: true, needs: "READ topic topic"},
+		// It takes the slot of a search, so that slow storage cannot use up those of the pages.
+		{pattern: "GET /messages/newest", handle: (*request).newest, streams: true, needs: "READ topic topic"},
 		{pattern: "GET /messages/download", handle: (*request).download, streams: true, needs: "READ topic topic"},
 		{pattern: "POST /messages", handle: (*request).send, needs: "WRITE topic topic"},
 		{pattern: "GET /message", handle: (*request).message, needs: "READ topic topic"},

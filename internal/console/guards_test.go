@@ -172,7 +172,7 @@ func TestHostileText(t *testing.T) {
 	escaped := url.QueryEscape(evil)
 	for _, path := range []string{
 		"/producers", "/topics", "/topics?filter=" + escaped, "/topic?name=t", "/messages?topic=t&format=text", "/message?topic=t&format=text", "/groups", "/broker",
-		"/message/edit?topic=t", "/messages/forward?topic=t&search=" + escaped,
+		"/message/edit?topic=t", "/messages/forward?topic=t&search=" + escaped, "/messages/newest?topic=t&format=text",
 		"/group?to=end&name=" + escaped, "/messages?topic=t&search=" + escaped, "/messages/stream?topic=t&format=text&search=script",
 	} {
 		page := paint.ReplaceAllString(s.body(http.StatusOK, path, nil), "")

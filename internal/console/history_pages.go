@@ -61,16 +61,21 @@ func (r *request) topicCharts(t *query.Topic) charts {
 	return r.charts(newChart("Throughput in records", r.console.history.sum(time.Now(), topicKey(t.Name)), perSecond))
 }
 
-// brokerCharts returns the throughput of topics, whose current rate is records. report may be nil.
-func (r *request) brokerCharts(topics []*query.Topic, records Trend, report *sources.Report) charts {
-	h := &r.console.history
-	now := time.Now()
-	keys := make([]seriesKey, len(topics))
-	set := uint64(0)
+// topicKeys returns the keys of topics, and a hash that identifies their set.
+func topicKeys(topics []*query.Topic) (keys []seriesKey, set uint64) {
+	keys = make([]seriesKey, len(topics))
 	for i, t := range topics {
 		keys[i] = topicKey(t.Name)
 		set += keys[i].hash()
 	}
+	return keys, set
+}
+
+// brokerCharts returns the throughput of topics, whose current rate is records. report may be nil.
+func (r *request) brokerCharts(topics []*query.Topic, records Trend, report *sources.Report) charts {
+	h := &r.console.history
+	now := time.Now()
+	keys, set := topicKeys(topics)
 	// The page knows only the total. It fills the gaps for this user, as long as the same topics are visible.
 	total := seriesKey{"total", r.user.owner(), fmt.Sprint(set, report != nil)}
 	if records.Known {

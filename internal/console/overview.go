@@ -65,7 +65,15 @@ type gap struct {
 type overviewPage struct {
 	Findings []finding // the most urgent first
 	Gaps     []gap
+	Scope    string // what the user's permissions have kept from the checks; empty if nothing
 	Passed   []*check
+	Figures  []figure
+	Charts   charts
+
+	// The responses from which addFigures counts.
+	cluster *query.Cluster
+	brokers *brokerSurvey
+	groups  *groupSurvey
 }
 
 // IsCalm reports whether all findings are harmless.
@@ -105,6 +113,22 @@ func (p *overviewPage) addGap(subject, reason string) {
 	p.Gaps[i].Subjects = append(p.Gaps[i].Subjects, subject)
 }
 
+// separateScope moves the gaps that only reflect the user's permissions to Scope. They are the same on each visit, and
+// would teach the user to overlook a failed check. denial is the reason of a user without DESCRIBE on the cluster.
+func (p *overviewPage) separateScope(denial string) {
+	remove := func(reason string) bool {
+		before := len(p.Gaps)
+		p.Gaps = slices.DeleteFunc(p.Gaps, func(g gap) bool { return g.Reason == reason })
+		return len(p.Gaps) < before
+	}
+	if remove(onlyVisible) {
+		p.Scope = onlyVisible + " "
+	}
+	if remove(denial) {
+		p.Scope += "You need DESCRIBE on the cluster for brokers, disks, leaks and the standby."
+	}
+}
+
 // firstPage shows the overview, or the first steps if the cluster is empty. In 0.7 it showed the producers, so the
 // sorted links of that table, and the refreshes of tabs that are still open, lead there.
 func (r *request) firstPage() error {
@@ -123,6 +147,7 @@ func (r *request) firstPage() error {
 		r.address = r.link("/start", nil)
 		return r.start()
 	}
+	r.addFigures(p)
 	return r.show("overview", "overview", "Overview", p)
 }
 
@@ -131,6 +156,7 @@ func (r *request) overview() error {
 	if err != nil {
 		return err
 	}
+	r.addFigures(p)
 	return r.show("overview", "overview", "Overview", p)
 }
 
@@ -161,6 +187,10 @@ func (r *request) checkAll() (p *overviewPage, isNew bool, err error) {
 		r.checkBrokers(cluster, brokers), r.checkDisks(brokers), lost, deadlines, stalled,
 		r.checkLeaks(brokers), r.checkCopies(brokers),
 	})
+	p.separateScope(r.whyNot(kerr.ClusterAuthorizationFailed))
+	p.cluster = cluster
+	p.brokers = brokers
+	p.groups = &groups
 	isNew = len(p.Findings) == 0 && brokers.sourcesErr == nil && brokers.sources.Living == 0 &&
 		brokers.sources.Incomplete() == nil && r.console.investigations.get(r.user) == nil
 	return p, isNew, nil

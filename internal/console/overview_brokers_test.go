@@ -50,3 +50,11 @@ func TestOverviewOfDisksAndStandby(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedCheckStandsOutFromTheScope(t *testing.T) {
+	p := newOverviewPage([]*check{{Subject: "Disks", gaps: []string{"denied", "timeout", onlyVisible}}})
+	p.separateScope("denied")
+	if len(p.Gaps) != 1 || p.Gaps[0].Reason != "timeout" || !strings.HasPrefix(p.Scope, onlyVisible+" You need") {
+		t.Errorf("%+v", p)
+	}
+}

@@ -46,7 +46,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	names := []string{
 		"start", "producers", "topics", "topic", "messages", "message", "edit", "forward", "groups", "group",
 		"subjects", "subject", "broker", "cluster", "users", "user", "acls", "quotas", "access_note", "confirm",
-		"problem", "signin", "overview", "signout",
+		"problem", "signin", "overview", "signout", "newest",
 	}
 	for _, name := range names {
 		out[name] = template.Must(template.Must(layout.Clone()).ParseFS(files, path.Join("pages", name+".html")))

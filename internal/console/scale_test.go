@@ -22,7 +22,7 @@ func TestPagesLoadNoPartitions(t *testing.T) {
 	before := loaded()
 	for path, want := range map[string]string{
 		"/broker?": "No problems were found", "/topics?": "3 600 g 1", "/topics?sort=-size": "3 600 g 1", "/topic?name=t": "g is 1 behind",
-		"/groups?": "g 1", "/group?name=g": "Lag 1", "/group?name=g&to=time&time=2001-01-01T00:00": "Lag 1",
+		"/overview?": "in one replica", "/groups?": "g 1", "/group?name=g": "Lag 1", "/group?name=g&to=time&time=2001-01-01T00:00": "Lag 1",
 	} {
 		s.get(path, want, "not not checked")
 		s.get(path+"&refresh=1", want, "not not checked")

@@ -105,6 +105,8 @@ async function noBlankRows(page) {
 
 async function mainPages(page, name, dark) {
   await says(page, name.startsWith("kafka") ? "Only Ottla reports leaks" : "has lost 50 records");
+  assert.match(await page.locator(".figures").innerText(), /Brokers\s+\d+\s+Topics\s+[1-9].*Stored\s+[1-9]/s);
+  assert.equal(await page.locator("figcaption", { hasText: "New producers" }).count(), name.startsWith("kafka") ? 0 : 1);
   await looksRight(page, `${name}-overview`);
   await follow(page, "Producers");
   await says(page, "Investigation");
@@ -117,6 +119,7 @@ async function mainPages(page, name, dark) {
   await noBlankRows(page);
   await follow(page, "orders");
   await says(page, "billing is 2,100 behind");
+  await page.locator("#newest .record").nth(4).waitFor();
   await looksRight(page, `${name}-topic`);
   await follow(page, "Messages");
   await follow(page, "orders");
@@ -174,6 +177,7 @@ async function changes(page) {
 
   await follow(page, "Topics");
   await follow(page, "notes");
+  await says(page, evil); // among the newest records
   await fill(page, "Key", "cleanup.policy");
   await fill(page, "Value", "compact");
   await press(page, "Set");

@@ -73,6 +73,7 @@ type reader struct {
 	problem func(error)
 	misses  int   // consecutive fetch attempts in which a partition leader was unavailable
 	skipped int64 // number of transaction markers and uncommitted records that were skipped
+	spent   int64 // bytes that count towards Limits.ReadBytes
 	stopped bool
 }
 
@@ -228,8 +229,19 @@ func (r *reader) deliver(
 		IsolationLevel:     kgo.ReadUncommitted(),
 		KeepControlRecords: true,
 	}
-	usual := &decompressor{left: decompressedBytesMax}
+	r.spent += int64(len(p.RecordBatches))
+	limit := r.client.limits.ReadBytes
+	allowed := int64(decompressedBytesMax)
+	if limit > 0 {
+		allowed = min(allowed, limit-r.spent)
+	}
+	usual := &decompressor{left: allowed}
 	read, next := kgo.ProcessFetchPartition(o, p, usual, nil)
+	r.spent += allowed - usual.left
+	if limit > 0 && (usual.exceeded || r.spent > limit) {
+		r.stopped = true
+		return ErrReadLimit
+	}
 	if usual.exceeded && next == c.next {
 		select {
 		case hugeBatch <- struct{}{}:

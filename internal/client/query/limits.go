@@ -18,6 +18,9 @@ import (
 // ErrNotChecked is the error for a partition or a group that was skipped because of Limits.
 var ErrNotChecked = errors.New("not checked: too many partitions for one page")
 
+// ErrReadLimit is the error of a read that has exceeded Limits.ReadBytes.
+var ErrReadLimit = errors.New("the batches are too large for this read")
+
 // Limits bound the work of one call on a large cluster. The zero value, which the commands use, means no limits.
 type Limits struct {
 	// Loads is the number of partitions that a call may make Ottla load. For more partitions, it requests summaries.
@@ -31,6 +34,8 @@ type Limits struct {
 	// BatchBytes is the decompressed size above which a read skips a batch. If it is set, a read also skips a batch
 	// that does not suit the memory limit of the process, or has very many records and headers.
 	BatchBytes int64
+	// ReadBytes is the size of the fetched and of the decompressed batches, in total, above which a read fails.
+	ReadBytes int64
 }
 
 // pageLimits are the limits of a client from Connect.

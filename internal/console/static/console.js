@@ -187,6 +187,27 @@ async function follow(list) {
 }
 
 /**
+ * Fills a section whose content must not hold up the page. It is not refreshed, because each read is audited.
+ * @param {HTMLElement} part
+ */
+async function loadPart(part) {
+  const note = document.createElement("p");
+  note.className = "quiet";
+  note.textContent = "Loading…";
+  part.replaceChildren(note);
+  try {
+    const page = await pageOf(await fetch(location.origin + part.dataset.load));
+    localizeTimes(page);
+    const fresh = page.getElementById(part.id);
+    if (!fresh) throw new Error("Reload the page.");
+    part.replaceChildren(...fresh.childNodes);
+  } catch (error) {
+    note.className = "note";
+    note.textContent = `Not shown. ${errorText(error)}`;
+  }
+}
+
+/**
  * Shows only the form fields that apply to the selected option.
  * @param {HTMLSelectElement} choice
  */
@@ -209,4 +230,6 @@ for (const field of document.querySelectorAll("input")) {
 }
 const records = document.getElementById("records");
 if (records?.dataset.stream) void follow(records);
+const newest = document.getElementById("newest");
+if (newest?.dataset.load) void loadPart(newest);
 if (document.querySelector("[data-live]")) setTimeout(refresh, overviewSource ? overviewPause : firstRefresh);
