@@ -125,7 +125,7 @@ func (p *overviewPage) separateScope(denial string) {
 		p.Scope = onlyVisible + " "
 	}
 	if remove(denial) {
-		p.Scope += "You need DESCRIBE on the cluster for brokers, disks, leaks and the standby."
+		p.Scope += "You need DESCRIBE on the cluster to check brokers, disks, leaks and the standby."
 	}
 }
 
