@@ -47,8 +47,8 @@ docker run ottla no`)
 	}
 }
 
-// TestPages checks and runs small pages, in which ~~~ stands for a code fence. An empty want means that the page
-// passes.
+// TestPages checks and runs small pages, in which ~~~ stands for a code fence, and the fixtures follow a form feed.
+// An empty want means that the page passes.
 func TestPages(t *testing.T) {
 	// Handle SIGINT, so that child processes can be stopped with it. A test that is started in the background ignores
 	// SIGINT, and its children would otherwise inherit that.
@@ -78,10 +78,15 @@ func TestPages(t *testing.T) {
 		"output of nothing":    {"~~~text output\na\n~~~", "does not follow"},
 		"a block without end":  {"~~~sh\ntrue\n", "not closed"},
 		"a fence in a quote":   {"> ~~~sh\n> false\n> ~~~", "not in a quote"},
+		"a fixture runs first": {"<!-- fixture a -->\n~~~sh\ntest -e f\n~~~\f# a\n" + server + "~~~sh\n# b\ntouch f\n~~~\n", ""},
+		"a failing fixture":    {"\n<!-- fixture a -->\f# a\n~~~sh\ntrue\n~~~\n~~~sh\nfalse\n~~~\n", "line 2: exit status 1"},
+		"an unknown fixture":   {"<!-- fixture a -->", "a is not defined"},
+		"an unused fixture":    {"\f# a\n~~~sh\ntrue\n~~~\n", "does not call the fixtures [a]"},
 		"a file outside":       {"~~~ini file=../f\n~~~", "file=../f"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			blocks, err := parse(strings.ReplaceAll(c.page, "~~~", "```"))
+			page, fixtures, _ := strings.Cut(strings.ReplaceAll(c.page, "~~~", "```"), "\f")
+			blocks, err := parse(page, fixtures)
 			if err == nil {
 				err = check(blocks, ci)
 			}

@@ -144,7 +144,11 @@ func read(root, name string) ([]block, error) {
 	if err != nil {
 		return nil, err
 	}
-	blocks, err := parse(string(text))
+	fixtures, err := readFixtures(root, name)
+	if err != nil {
+		return nil, err
+	}
+	blocks, err := parse(string(text), fixtures)
 	if err != nil {
 		return nil, err
 	}

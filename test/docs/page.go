@@ -47,22 +47,26 @@ func pages(root string) ([]string, error) {
 	return names, err
 }
 
-// parse finds the blocks of a page. A fence may be indented, as in a list.
-func parse(page string) (blocks []block, err error) {
+// parse finds the blocks of a page, and of the fixtures that it calls. A fence may be indented, as in a list.
+func parse(page, fixtures string) (blocks []block, err error) {
+	lines, numbers, err := withFixtures(page, fixtures)
+	if err != nil {
+		return nil, err
+	}
 	var open *block
 	var indent string
-	for i, line := range strings.Split(page, "\n") {
+	for i, line := range lines {
 		trimmed := strings.TrimLeft(line, " ")
 		info, fence := strings.CutPrefix(trimmed, "```")
 		switch {
 		case open == nil && fence:
-			open = &block{line: i + 1}
+			open = &block{line: numbers[i]}
 			indent = line[:len(line)-len(trimmed)]
 			if err := open.mark(strings.Fields(info)); err != nil {
 				return nil, fmt.Errorf("line %d: %w", open.line, err)
 			}
 		case open == nil && otherFence.MatchString(line):
-			return nil, fmt.Errorf("line %d: write a fence with backticks, and not in a quote", i+1)
+			return nil, fmt.Errorf("line %d: write a fence with backticks, and not in a quote", numbers[i])
 		case open == nil:
 		case fence && info == "":
 			if open.output && (len(blocks) == 0 || !blocks[len(blocks)-1].runs()) {

@@ -35,6 +35,7 @@ type session struct {
 	env     []string
 	serving *process // the running serve block, or nil
 	last    *process
+	started int // the number of processes so far
 }
 
 // process is a shell that runs a block in a separate process group.
@@ -124,9 +125,10 @@ func (s *session) start(b block, dir string) (*process, error) {
 	case !b.serve:
 		script += `trap '` + saveVariables + `; printf %s "$PWD" >"$2"' EXIT; `
 	}
+	s.started++
 	p := &process{
 		cmd:   exec.Command("bash", "-c", script+"\n"+b.text, "bash", s.path("state"), s.path("dir")),
-		log:   s.path(fmt.Sprintf("%d.log", b.line)),
+		log:   s.path(fmt.Sprintf("%d.log", s.started)),
 		exit:  b.exit,
 		ended: make(chan struct{}),
 	}
