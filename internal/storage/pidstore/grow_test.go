@@ -51,7 +51,7 @@ func (f *fleet) write(pause time.Duration) int {
 	}
 	f.rounds++
 	after, _ := f.coldReads()
-	return int(after - before)
+	return after - before
 }
 
 func (f *fleet) writeRounds(rounds int, pause time.Duration) (lastReads int) {
