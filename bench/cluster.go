@@ -56,12 +56,14 @@ var (
 	rateLimit       = results.Metric{Name: "rate-limit", Title: "its limit", Unit: "1/s"}
 )
 
+var insertTime = results.Metric{Name: "insert", Title: "a bare `INSERT`", Unit: "ms"}
+
 var clusterTable = results.Section{
 	Name:  results.ClusterSection,
 	Title: "A cluster with default clients",
 	About: "Each cluster has three brokers. [The method](#method-for-clusters) describes the servers and the loads.",
 	Metrics: []results.Metric{
-		throughput, rate, throughputLimit, rateLimit, {Name: "insert", Title: "a bare `INSERT`", Unit: "ms"},
+		throughput, rate, throughputLimit, rateLimit, insertTime,
 		{Name: cpuEach.Name, Unit: "ms for each unit", Better: results.Lower, Detail: true},
 	},
 }

@@ -55,7 +55,7 @@ func (r tally) sample(section string, l clusterLoad, kind results.Broker, round 
 	}
 	v := map[string]float64{metric.Name: r.rate(), cpuEach.Name: r.cpuMillis(), results.CompilerShare: r.CompilerShare}
 	if r.InsertSeconds > 0 {
-		v["insert"] = 1000 * r.InsertSeconds
+		v[insertTime.Name] = 1000 * r.InsertSeconds
 	}
 	if r.Limit > 0 {
 		v[limit.Name] = r.Limit

@@ -356,6 +356,9 @@ func render(page string, all []section, files []string) (contents map[string][]b
 		layout.Shows = inManual
 	}
 	for _, s := range all {
+		if page == manualPage {
+			s.Section = withoutOmitted(s.Section)
+		}
 		layout.Sections = append(layout.Sections, s.Section)
 	}
 	r, err := report.Read(files, layout)

@@ -104,6 +104,24 @@ func inManual(s results.Sample) bool {
 	return isPublished(s.Section, s.Row) && s.Broker != results.OttlaBefore && s.Broker != results.OttlaBeforeFsync
 }
 
+// omitted lists the metrics that only the files of results have, by section.
+var omitted = map[string][]results.Metric{
+	firstSection:           {cpuEach},
+	bulkWrites:             {cpuGigabyte},
+	demandingName:          {throughput, rate},
+	"latency":              {readMedian, readP99},
+	quietSection:           {writeP99},
+	results.ClusterSection: {insertTime},
+}
+
+// withoutOmitted returns a section as the manual shows it.
+func withoutOmitted(s results.Section) results.Section {
+	s.Metrics = slices.DeleteFunc(slices.Clone(s.Metrics), func(m results.Metric) bool {
+		return slices.Contains(omitted[s.Name], m)
+	})
+	return s
+}
+
 // selectRows returns the section with only the rows that are published, or only those that are not.
 func selectRows(s section, shown bool) section {
 	s.rows = slices.DeleteFunc(slices.Clone(s.rows), func(r row) bool { return shown != isPublished(s.Name, r.name) })

@@ -17,7 +17,7 @@ var updateDocument = flag.Bool("update", false, "write docs/reference/commands.m
 
 const (
 	documentPath = "../../docs/reference/commands.md"
-	anyCluster   = "any Kafka cluster"
+	anyCluster   = "any Kafka"
 )
 
 // commandGuides holds the columns of the table of contents that the command tree lacks. Each top-level command needs a
@@ -56,38 +56,12 @@ const documentIntro = `# Commands
 
 <!-- Generated from the commands in internal/cli by "make docs". Do not edit. -->
 
-This page lists the commands of ´ottla´ and their [exit codes](#exit-codes). For the flags of a command, with a full
-description and examples, run ´ottla COMMAND --help´, as in ´ottla topic create --help´.
+This page lists the commands of ´ottla´. For the subcommands, flags and examples of one, run ´ottla COMMAND --help´.
+Those that connect to a cluster take the same [connection settings](connection.md). ´ottla´ also accepts the
+[command lines of Kafka's scripts](kafka-scripts.md), and ´ottla completion SHELL´ prints a completion script.
 
-The commands that connect to a cluster take the same [connection settings](connection.md). ´ottla´ also accepts the
-[command lines of Kafka's scripts](kafka-scripts.md).
-
-For a mistyped command, flag, key or value, the error suggests the right one. It suggests nothing that is destructive or
-opposite for a word that only looks similar.
-
-Without a command, ´ottla´ runs the broker, as ´ottla serve´ does. ´ottla completion SHELL´ prints a completion script
-for ´bash´, ´zsh´, ´fish´ or ´powershell´.
-
-The descriptions use these terms. [The glossary](../start/concepts.md#glossary) has more.
-
-- The *store* is the bucket or directory in which the brokers of [an Ottla cluster](../cluster/overview.md) keep all
-  their data. A single broker has no store, and keeps its data in its *data directory*.
-- A *volume* is not a disk, but a set of a cluster's partitions. One broker at a time *serves* it, and so leads those
-  partitions. In ´ottla cluster grow --volumes N´, N is [the new total](../cluster/grow-and-drain.md#add-volumes), not
-  the number to add. It must be a multiple of the current number and at most 256, and you can never lower it.
-- The *level* of a store is [the version of its format](store-levels.md).
-- The *database* is an optional [PostgreSQL database](../cluster/postgres.md). It holds a cluster's newest writes as
-  *rows* until they are in the store.
-- *Erasure* [removes the bytes of deleted records](../operate/erase.md) from every file and object.
-- For ´ottla migrate´, a *copy* is a topic on Ottla that follows a topic of another cluster, and is read-only until the
-  *cut-over*. A topic is *blocked* if it cannot be copied. A copy is [*stopped*](migration.md#states-of-a-copy) if the
-  other cluster's log no longer matches it.
-- In a *producer leak*, an application keeps creating producers, whose state
-  [fills the heap of Kafka's brokers](../start/concepts.md#a-leak-fills-kafkas-heap). A *finding* is
-  [a condition](investigation.md#the-findings-h1-to-h5) that causes a leak or makes it dangerous.
-
-| Command | Works on | See also |
-|---|---|---|
+| Command | Purpose | Works on | Guide |
+|---|---|---|---|
 `
 
 const documentExitCodes = `
@@ -98,7 +72,7 @@ const documentExitCodes = `
 | %d | The command succeeded. |
 | %d | The command failed, ´check´ found corruption, or ´migrate´ found a blocked topic or a stopped copy. |
 | %d | The command line is wrong. |
-| 3 | Only [´storm´](#ottla-storm): the broker stopped responding. |
+| 3 | Only ´storm´: the broker stopped responding. |
 
 ´investigate´ and ´autopsy´ report their verdict in [their own exit codes](investigation.md#exit-codes), and exit
 with %d if the command line is wrong. ´gate´ also has [its own](../leaks/gate.md#exit-codes).
@@ -113,27 +87,10 @@ func documentCommands(t *testing.T, root *cobra.Command) string {
 		if !ok {
 			t.Errorf("%s has no row in commandGuides", cmd.CommandPath())
 		}
-		fmt.Fprintf(&page, "| %s | %s | %s |\n", commandLink(cmd), row.worksOn, row.guide)
+		fmt.Fprintf(&page, "| ´%s´ | %s | %s | %s |\n", cmd.Name(), markdownText(cmd.Short), row.worksOn, row.guide)
 	}
 	fmt.Fprintf(&page, documentExitCodes, exitOK, exitFailed, exitUsage, exitUsage64)
-	for _, cmd := range visibleCommands(root) {
-		documentCommand(&page, cmd, "##")
-	}
 	return strings.ReplaceAll(page.String(), "´", "`")
-}
-
-// documentCommand writes the purpose and the usage line of cmd and of its subcommands.
-func documentCommand(page *strings.Builder, cmd *cobra.Command, heading string) {
-	fmt.Fprintf(page, "\n%s %s\n\n%s.\n", heading, cmd.CommandPath(), markdownText(cmd.Short))
-	subcommands := visibleCommands(cmd)
-	// A command that only groups others has no flags but those that its subcommands inherit.
-	if len(subcommands) == 0 || cmd.LocalNonPersistentFlags().HasAvailableFlags() {
-		cmd.InheritedFlags() // UseLine sees the flags of the parents only after this call.
-		fmt.Fprintf(page, "Usage: `%s`\n", cmd.UseLine())
-	}
-	for _, sub := range subcommands {
-		documentCommand(page, sub, heading+"#")
-	}
 }
 
 func visibleCommands(parent *cobra.Command) (visible []*cobra.Command) {
@@ -143,10 +100,6 @@ func visibleCommands(parent *cobra.Command) (visible []*cobra.Command) {
 		}
 	}
 	return visible
-}
-
-func commandLink(cmd *cobra.Command) string {
-	return fmt.Sprintf("[`%s`](#%s)", cmd.Name(), strings.ReplaceAll(cmd.CommandPath(), " ", "-"))
 }
 
 // helpMarkup matches a code span, a quoted command, a flag, or a character that Markdown would interpret.

@@ -15,7 +15,12 @@ import (
 // guideWordsMax leaves some room above the 1,500 words that docs/internals/writing.md asks for.
 const guideWordsMax = 1700
 
+// manualWordsMax limits all pages together, so that details cannot move from the guides to a growing reference.
+const manualWordsMax = 130_000
+
 var (
+	// movedPages only link to their successors. Files that earlier versions have installed name them.
+	movedPages   = []string{"cluster.md", "configuration.md", "kubernetes.md", "security.md"}
 	guideFolders = []string{"start", "use", "operate", "cluster", "migrate", "leaks"}
 	// indexedFolders may list their pages in their own README.md, which the index then links.
 	indexedFolders = []string{"runbooks", "internals/formats"}
@@ -55,7 +60,7 @@ func TestIndexLinksEveryPage(t *testing.T) {
 		}
 	}
 	for _, page := range manualPages(t) {
-		if page != "README.md" && !slices.Contains(linked, page) {
+		if page != "README.md" && !slices.Contains(movedPages, page) && !slices.Contains(linked, page) {
 			t.Errorf("docs/README.md does not link %s", page)
 		}
 	}
@@ -67,12 +72,42 @@ func TestGuidesAreShort(t *testing.T) {
 		t.Fatalf("no guide was found in %v", guideFolders)
 	}
 	for _, page := range guides {
-		text, err := os.ReadFile(filepath.Join(root, "docs", page))
-		if err != nil {
-			t.Fatal(err)
+		if words := wordsOf(t, page); words > guideWordsMax {
+			t.Errorf("docs/%s has %d words, want at most %d: cut the details", page, words, guideWordsMax)
 		}
-		if words := len(bytes.Fields(text)); words > guideWordsMax {
-			t.Errorf("docs/%s has %d words, want at most %d: move details to the reference", page, words, guideWordsMax)
+	}
+}
+
+func TestManualIsShort(t *testing.T) {
+	words := 0
+	for _, page := range manualPages(t) {
+		words += wordsOf(t, page)
+	}
+	if words > manualWordsMax {
+		t.Errorf("the manual has %d words, want at most %d: cut as much as you add", words, manualWordsMax)
+	}
+}
+
+// wordsOf counts as wc -w does.
+func wordsOf(t *testing.T, page string) int {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, "docs", page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return len(bytes.Fields(text))
+}
+
+// TestReleasedLinksWork checks the pages and anchors that the alerts, messages and files of releases name.
+func TestReleasedLinksWork(t *testing.T) {
+	for link := range strings.Lines(document(t, filepath.Join("testdata", "released-links.txt"))) {
+		if strings.HasPrefix(link, "#") {
+			continue
+		}
+		page, anchor, _ := strings.Cut(strings.TrimSpace(link), "#")
+		headings := anchors(document(t, filepath.Join(root, page)))
+		if anchor != "" && !slices.Contains(headings, anchor) {
+			t.Errorf("%s lacks the heading %s, which a release names", page, anchor)
 		}
 	}
 }

@@ -24,7 +24,7 @@ const documentHead = `<!-- Generated from internal/base/metrics: go generate ./i
 This page lists every metric that a broker exports at ~/metrics~, for people who write dashboards and alerts.
 [Monitor a broker](../operate/monitor.md#3-know-what-is-healthy) names the few to watch first. The metrics of ~ottla investigate watch~ are in [its reference](fleet.md#metrics).
 
-- Counters start at 0 when the broker starts.
+- A name that ends in ~_total~ is a counter, which starts at 0 with the broker. Others are gauges, unless they are marked. Labels are in parentheses.
 - A histogram ~NAME~ has the series ~NAME_bucket~, ~NAME_sum~ and ~NAME_count~.
 - A label with fixed values is shown with them. A metric with any other label appears only once it has a value.
 - The gauges of topics, logs, producers, groups and transactions describe the data that this broker serves. A spare broker reports 0 for them, or omits them.
@@ -157,7 +157,7 @@ func documentRow(f *dto.MetricFamily) string {
 	values := labelValues(f)
 	for _, label := range slices.Sorted(maps.Keys(values)) {
 		switch {
-		case label == "api": // too many values for a table cell
+		case label == "api": // too many values to list
 			cells = append(cells, "[~api~](#values-of-the-label-api)")
 		case values[label][0] == anyValue, label == "broker":
 			cells = append(cells, "~"+label+"~")
@@ -165,7 +165,22 @@ func documentRow(f *dto.MetricFamily) string {
 			cells = append(cells, "~"+label+"~: "+codeList(values[label], ", "))
 		}
 	}
-	return fmt.Sprintf("| ~%s~ | %s | %s | %s |\n", f.GetName(), strings.ToLower(f.GetType().String()), strings.Join(cells, "; "), f.GetHelp())
+	if kind := strings.ToLower(f.GetType().String()); kind != usualType(f.GetName()) {
+		cells = slices.Insert(cells, 0, kind)
+	}
+	details := ""
+	if len(cells) > 0 {
+		details = " (" + strings.Join(cells, "; ") + ")"
+	}
+	return fmt.Sprintf("- ~%s~%s: %s\n", f.GetName(), details, f.GetHelp())
+}
+
+// usualType returns the type that the page's introduction gives a metric.
+func usualType(name string) string {
+	if strings.HasSuffix(name, "_total") {
+		return "counter"
+	}
+	return "gauge"
 }
 
 // document returns the contents of docs/reference/metrics.md. The templates use ~ for a backtick, which a raw
@@ -173,11 +188,9 @@ func documentRow(f *dto.MetricFamily) string {
 func document(t *testing.T) string {
 	m := allMetrics()
 	families, rows := gather(t, m), make([]string, len(sections))
-	var standard []string
 	for _, name := range registered(m) {
 		switch at := sectionOf(name); {
-		case !strings.HasPrefix(name, namespace):
-			standard = append(standard, name)
+		case strings.HasPrefix(name, "go_"), strings.HasPrefix(name, "process_"):
 		case families[name] == nil:
 			t.Fatalf("%s has no series: give it one in allMetrics", name)
 		case at < 0:
@@ -188,10 +201,10 @@ func document(t *testing.T) string {
 	}
 	page := documentHead
 	for i, s := range sections {
-		page += "\n" + strings.TrimSpace("## "+s.title+"\n\n"+s.about) + "\n\n| Name | Type | Labels | Description |\n|---|---|---|---|\n" + rows[i]
+		page += "\n" + strings.TrimSpace("## "+s.title+"\n\n"+s.about) + "\n\n" + rows[i]
 	}
 	page += "\n## Values of the label api\n\nEach API that the broker serves has its name in the Kafka protocol as its value, such as ~Produce~ or ~InitProducerId~.\n~other~ is for unknown API keys. For some APIs, ~ottla_request_seconds~ appears only with their first request.\n"
-	page += "\n## Go runtime and process\n\nThese are the standard metrics of the Prometheus client for Go. ~/metrics~ has their types and descriptions.\n\n" + codeList(standard, ",\n") + ".\n"
+	page += "\n## Go runtime and process\n\nThe standard metrics of the Prometheus client for Go start with ~go_~ or ~process_~. ~/metrics~ describes them.\n"
 	return strings.ReplaceAll(page, "~", "`")
 }
 

@@ -33,16 +33,16 @@ func Markdown() string {
 // writeMarkdown writes the section of a key. The introduction explains its last line.
 func writeMarkdown(k *configkey.Key, b *strings.Builder) {
 	fmt.Fprintf(b, "\n### `%s`\n\n%s\n\n", k.Name, k.Doc)
-	values := k.Type.String()
-	if allowed := allowedValues(k); allowed != "" && k.Type != configkey.Boolean {
-		values += ": " + allowed
-	}
+	fmt.Fprintf(b, "Default: %s", orNone(k.Default))
+	allowed := allowedValues(k)
 	if k.Takes != [2]int64{} {
-		values += "; clamped"
+		fmt.Fprintf(b, " (%s; clamped)", allowed)
+	} else if allowed != "" && allowed != "0 and above" && k.Type != configkey.Boolean {
+		fmt.Fprintf(b, " (%s)", allowed)
 	}
-	fmt.Fprintf(b, "Default: %s (%s).", orNone(k.Default), values)
+	b.WriteByte('.')
 	if k.Topic != "" {
-		fmt.Fprintf(b, " Topic setting: `%s`.", k.Topic)
+		fmt.Fprintf(b, " Topic: `%s`.", k.Topic)
 	}
 	if len(k.Aliases) > 0 {
 		fmt.Fprintf(b, " Alias: `%s`.", strings.Join(k.Aliases, "`, `"))

@@ -15,7 +15,7 @@ const lines = `{"group":"clients","client":"one (classic)","version":"1.2","what
 {"group":"clients","client":"one (consumer)","version":"1.3","what":"one: b","area":"reads in a group, with kills","ok":false,"why":"lost | 3\nrecords"}
 {"group":"clients","client":"two","version":"2","what":"two: reads in a group","ok":false,"skip":true,"why":"a new reason"}
 {"group":"suites","client":"lib","version":"3","what":"t1","ok":true,"skip":true,"why":"needs several brokers"}
-{"group":"suites","client":"lib","version":"3","what":"t2","ok":true,"skip":true,"why":"needs several brokers, in racks"}
+{"group":"suites","client":"lib","version":"3","what":"t2","ok":true,"skip":true,"why":"needs several brokers, in racks", "a new reason"}
 {"group":"suites","client":"lib","version":"3","what":"t3","ok":false,"why":"skipped: needs several brokers"}
 {"group":"extra","client":"three","version":"","what":"runs","ok":false,"why":""}
 `
@@ -40,8 +40,7 @@ func TestCardHidesNothing(t *testing.T) {
 	page, data := contentOf(t, "card.md"), contentOf(t, "card.json")
 	for _, want := range []string{"1 checks passed, 2 failed, 4 were left out", "Broker: ottla 1\n", "(card.json)",
 		"| one |  | 1.2 and 1.3 | group, KIP-848 | 1 | 1 | 0 |", `- one (consumer): b: lost \| 3 records`,
-		"| two |  | 2 |  | 0 | 0 | 1 |", "| two | a new reason | reads in a group |",
-		"| lib | Needs several brokers. | 3 checks |", "## extra", "- three: runs: no reason given"} {
+		"| two |  | 2 |  | 0 | 0 | 1 |", "## extra", "- three: runs: no reason given"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("%q is missing in\n%s", want, page)
 		}

@@ -7,10 +7,7 @@ import (
 	"strings"
 )
 
-const (
-	whyMax   = 400
-	namedMax = 2 // if more checks are skipped for one reason, the page shows only their number
-)
+const whyMax = 400
 
 // page renders the compatibility results as Markdown. The argument is the name of the data file, which the page links
 // to.
@@ -33,7 +30,6 @@ func (c card) page(data string) string {
 		inOtherGroup := func(other *subject) bool { return other.Group != s.group }
 		s.write(&b, slices.DeleteFunc(slices.Clone(c.Subjects), inOtherGroup))
 	}
-	omissions(&b, c.Subjects)
 	b.WriteString(repeat)
 	return b.String()
 }
@@ -77,6 +73,12 @@ func plainTable(column string) func(*strings.Builder, []*subject) {
 			row(b, []*subject{s}, s.Name, s.Version)
 		}
 	}
+}
+
+// sumTable writes one row for all subjects. The data file has each of them.
+func sumTable(b *strings.Builder, subjects []*subject) {
+	head(b, "Setups")
+	row(b, subjects, fmt.Sprint(len(subjects)))
 }
 
 // toolTable writes one row per version, because Kafka's tools are released together.
@@ -140,45 +142,7 @@ func failures(b *strings.Builder, subjects []*subject) {
 	}
 }
 
-func omissions(b *strings.Builder, subjects []*subject) {
-	b.WriteString("\n## Left out\n\n")
-	if total(subjects).leftOut == 0 {
-		b.WriteString("No check was left out.\n")
-		return
-	}
-	b.WriteString("These checks did not run. The data file names each of them.\n\n| Client or suite | Reason | Checks |\n|---|---|---|\n")
-	for _, s := range subjects {
-		reasons, byReason := groupBy(s.LeftOut, func(o outcome) string { return explain(o.Why) })
-		slices.SortStableFunc(reasons, func(x, y string) int { return cmp.Compare(len(byReason[y]), len(byReason[x])) })
-		for _, reason := range reasons {
-			fmt.Fprintf(b, "| %s | %s | %s |\n", escape(s.Name), escape(reason), escape(nameOrCount(byReason[reason])))
-		}
-	}
-}
-
-func nameOrCount(list []outcome) string {
-	if len(list) > namedMax {
-		return fmt.Sprintf("%d checks", len(list))
-	}
-	var names []string
-	for _, o := range list {
-		names = append(names, o.Check)
-	}
-	return strings.Join(names, "; ")
-}
-
 const noReason = "no reason given"
-
-// explain translates a runner's reason for skipping a check into a sentence for the page. Unknown reasons are not
-// translated.
-func explain(why string) string {
-	for _, e := range explanations {
-		if strings.Contains(why, e.has) {
-			return e.text
-		}
-	}
-	return cut(cmp.Or(why, noReason))
-}
 
 // groupBy returns the keys in the order in which they first occur, and the items of each.
 func groupBy[T any](items []T, key func(T) string) (keys []string, groups map[string][]T) {

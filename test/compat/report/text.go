@@ -6,8 +6,8 @@ const introduction = `<!-- Generated from %[1]s; do not edit. The wording is in 
 # Compatibility
 
 Use this page to see whether your Kafka client, tool or framework has been tested with Ottla. It reports one run of
-unmodified third-party software against a single broker. The details of each row are in
-[%[1]s](%[1]s).
+unmodified third-party software against a single broker. [%[1]s](%[1]s) has the details of each row, and
+the reason for each check that was left out.
 
 - Result: **%[2]d checks passed, %[3]d failed, %[4]d were left out**
 `
@@ -45,12 +45,12 @@ rows marked "least rights", the application has only the ACLs that the security 
 			"Those of kfake are written for a fake broker, which\n[an adapter](../../test/compat/suites/kfake/kfake.go.in) replaces.",
 		plainTable("Suite"),
 	},
-	{"investigation", "Leak investigation", `These rows test Ottla's diagnostic commands, mostly against Apache Kafka. The tests cause a producer leak with the storm
-command, and find it with the investigate and autopsy commands. The rows marked "remedies" also run the commands that
-the report suggests. Those marked "a crash loop" restart a broker that ran out of memory. A row that names a client
-library tests the gate command with it, or that the explain command's steps find the line of code that leaks.`, plainTable("Subject")},
-	{"broker", "The broker itself", `The row "suite" counts the checks of the test harness, such as restarts and a clean shutdown. The row "txncheck"
-verifies transactions while the broker is killed repeatedly.`, plainTable("Test")},
+	{
+		"investigation", "Leak investigation",
+		"The tests cause leaks on Apache Kafka from version 2.3, find them, and run the remedies that the report suggests.",
+		sumTable,
+	},
+	{"broker", "The broker itself", "These checks cover restarts, a clean shutdown, and transactions under kills.", sumTable},
 }
 
 // scenarios maps prefixes of check names to the short scenario names that the "Clients" section explains.
@@ -83,26 +83,6 @@ var languages = map[string]string{
 	"kafka-python":                  "Python",
 	"rdkafka":                       "Rust",
 	"rskafka":                       "Rust",
-}
-
-// explanations maps phrases in a runner's reason for skipping a check to the sentence that the page shows.
-var explanations = []struct{ has, text string }{
-	{"controls the fake", "Intercepts requests, moves partitions or restarts the broker, through functions of the fake broker."},
-	{"needs no broker", "Tests the library alone or against its own mock broker."},
-	{"plays with a broker of its own", "Tests the library alone or against its own mock broker."},
-	{"the test skips itself", "The test skipped itself."},
-	{"the test has no such part with this protocol", "Does not apply to this group protocol."},
-	{"does not create topics by itself", "Needs a broker with automatic topic creation turned off."},
-	{"is for people to run", "The suite marks it as a manual test."},
-	{"is known to fail", "The suite marks it as a known issue."},
-	{"a key of Kerberos", "Sets a Kerberos key on the broker; Ottla does not support Kerberos."},
-	{"measures speed", "Is a benchmark."},
-	{"needs several brokers", "Needs several brokers."},
-	{"needs an identity provider", "Needs an identity provider, and contacts a cloud metadata address."},
-	{"tokens that nobody signed", "Logs in with unsigned tokens, which Ottla does not accept."},
-	{"broker still takes produce v2", "Needs a broker that does not advertise Produce version 2."},
-	{"not its default", "The client does not do this by default."},
-	{"the client knows no groups", "The client does not support consumer groups."},
 }
 
 const repeat = `
