@@ -13,8 +13,8 @@ import (
 )
 
 // A fixture is a series of blocks that the test runs and readers do not see, such as a practice broker or the commands
-// that stage an incident. A page calls it with a line <!-- fixture NAME -->. It is defined after the line "# NAME" in the
-// page's file below fixturesDir.
+// that stage an incident. A page calls it with a line <!-- fixture NAME -->. It is defined after the line "# NAME" in
+// the page's file below fixturesDir.
 
 const fixturesDir = "test/docs/fixtures"
 
