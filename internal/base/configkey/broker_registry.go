@@ -7,5 +7,5 @@ var registryKeys = []Key{
 	{Name: "schema.registry.allow.anonymous", Type: Boolean, Default: "false", Section: SectionRegistry,
 		Doc: "Whether a schema registry that requires no login may listen on an address other than loopback, and accept changes from other machines."},
 	{Name: "schema.registry.hosts", Type: List, Nullable: true, Section: SectionRegistry,
-		Doc: "Additional host names under which clients may reach a schema registry that requires no login, such as the name of a container. The registry rejects a request whose Host header has a name that is not allowed. IP addresses, localhost, the name of this machine and the advertised names are always allowed."},
+		Doc: "Additional host names under which clients may reach a schema registry that requires no login, such as the name of a container. IP addresses, localhost, the name of this machine and the advertised names are always allowed."},
 }
