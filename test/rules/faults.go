@@ -53,7 +53,18 @@ func (f fault) title() string {
 	return fmt.Sprintf("%s (%s)", f.name, restriction)
 }
 
-// faults is filled by the init functions of the files faults_*.go.
+// faults is filled by the init functions of the files faults_*.go. A fault that no history catches must not stay here.
+//
+// No history can show these kinds of fault, so they need other tests:
+//
+//   - A wrong guide or alert rule. A history runs commands, not prose, and a switch patches only Go code.
+//   - A fault that needs PostgreSQL or its driver, a real client, a browser, or a second version of Ottla.
+//   - A loss that is avoidable but reported, because it breaks no rule. See TestFailoverStopsAllDeadVolumes.
+//   - A fault that needs much time or data, such as 1,000 closings of a tail (volume/tailpurge_test.go), 1,500 share
+//     partitions with blocked dead letters (sharestate/letters_unload_test.go), or 10,000 topics on a standby.
+//   - A hanging transaction that a standby does not report, because a simulated primary aborts each transaction at its
+//     timeout. See TestHangingTransactionIsAnOmission.
+//   - Wrong text or too many lines in the audit trail. The histories have no logins, and no rule covers that log.
 var faults []fault
 
 // patchOf returns references to the patches of rules, for fault.patches. They are resolved at the build, so the order

@@ -17,6 +17,10 @@ import (
 //
 // No group evicts another. A copy remains until its group stops committing, and a new one is kept only if it fits. So a
 // leak of groups displaces none that is in use, and its memory is free again after two sweeps.
+//
+// Keeping a group's whole state does not pay: building it takes 3 % of a commit, and the records need far less memory.
+// Nor does skipping unchanged entries of the expiry index: all three writes to the cold store take 6 % of a commit, and
+// it would need a second copy of the index.
 const (
 	// recentGroupBytesMax limits the copy of one group. The records of a group without members are much smaller.
 	recentGroupBytesMax = 1 << 10

@@ -46,4 +46,14 @@
 // is invalid or out of sequence. The caller applies the records, makes the result durable, and calls Erase. Recovery
 // may be interrupted and repeated, so it must be safe to replay a record twice, or long after its data became durable
 // elsewhere.
+//
+// These alternatives do not pay:
+//
+//   - Filling segments with zeros ahead of the appends. All bytes would be written twice, and the file size would no
+//     longer mark the end of the log.
+//   - fallocate(2). The first write to an unwritten extent still commits metadata, and large appends gain nothing
+//     consistent. The reserved space would need a limit, and a release at every roll, close and shortage of space.
+//   - One log for all partitions, with the partitions' files derived from it. Every byte would be written twice, and
+//     old data would be read from a file that is being written.
+//   - Erasing a log's journal records before deleting the log. Every deletion would wait for a flush of all logs.
 package journal

@@ -11,6 +11,13 @@ import (
 )
 
 // syncMode specifies how a flush makes its files durable.
+//
+// The flush of the device's cache dominates a large pass, and these ideas do not pay:
+//
+//   - Starting the write-back of each 256 KiB early (sync_file_range) helps one partition, but slows many.
+//   - O_DIRECT and RWF_DONTCACHE gain a little, but every consumer would read from disk.
+//   - An fsync of half a batch while the rest is copied gains almost nothing.
+//   - A write buffer of 256 KiB for each partition, and reading ahead under TLS, gain nothing.
 type syncMode struct {
 	// filesMax is the maximum number of files to fsync individually. A flush with more files calls syncfs once instead.
 	// That also waits for all other dirty data in the file system, such as batches appended since the flush began.
