@@ -29,7 +29,7 @@ type senderHeader struct {
 }
 
 // senderHeaders maps the lower-case keys of the headers whose values a scan reads by default.
-// docs/reference/investigation.md lists them.
+// docs/reference/investigation.md links to this list.
 var senderHeaders = map[string]senderHeader{
 	"ce_source":                       {evidence.SenderApplication, plainAddress},     // CloudEvents in binary mode
 	"sw8":                             {evidence.SenderApplication, skyWalkingParent}, // Apache SkyWalking

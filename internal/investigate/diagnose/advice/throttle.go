@@ -15,7 +15,7 @@ import (
 )
 
 // The number of new producers per second that a leak still creates under a connection quota and under a request quota.
-// The values were measured (docs/reference/remedies.md) and rounded up.
+// The values were measured and rounded up.
 const (
 	leftByConnections = 1
 	leftByRequests    = 5
