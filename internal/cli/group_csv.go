@@ -34,12 +34,19 @@ type offsetLine struct {
 	offset    int64
 }
 
+func (l offsetLine) hasSpacesAroundGroup() bool { return l.group != strings.TrimSpace(l.group) }
+
 // offsetsByGroup holds offsets by group and partition.
 type offsetsByGroup map[string]map[query.TopicPartition]int64
 
 // selectOffsets returns the offsets of the groups, and the number of lines that belong to other groups. Spaces around
-// a name are ignored, unless one of the groups has them. As in Kafka's script, the last line for a partition wins.
-func selectOffsets(lines []offsetLine, groups []string) (selected offsetsByGroup, skipped int, err error) {
+// a name are ignored, unless one of the groups, or of the existing ones, has them. As in Kafka's script, the last line
+// for a partition wins.
+func selectOffsets(lines []offsetLine, groups, existing []string) (selected offsetsByGroup, skipped int, err error) {
+	exists := map[string]bool{}
+	for _, group := range existing {
+		exists[group], exists[phrase.Cell(group)] = true, true
+	}
 	written := map[string]bool{}
 	for _, l := range lines {
 		written[l.group], written[strings.TrimSpace(l.group)] = true, true
@@ -50,7 +57,7 @@ func selectOffsets(lines []offsetLine, groups []string) (selected offsetsByGroup
 	}
 	for _, l := range lines {
 		own := byName[l.group]
-		if own == nil {
+		if own == nil && !exists[l.group] {
 			own = byName[strings.TrimSpace(l.group)]
 		}
 		if own == nil {

@@ -16,7 +16,7 @@ func TestOffsetsOfGroupsThatDifferByAnApostrophe(t *testing.T) {
 			at := query.TopicPartition{Topic: "t"}
 			lines := []offsetLine{{1, names[0], at, 0}, {2, names[1], at, 1}}
 			for want, group := range []string{"-a", "'-a"} {
-				selected, _, err := selectOffsets(lines, []string{group})
+				selected, _, err := selectOffsets(lines, []string{group}, nil)
 				if got := selected[group]; err != nil || len(got) != 1 || got[query.TopicPartition{Topic: "t"}] != int64(want) {
 					t.Errorf("group %s has the offsets %v, want %d", group, got, want)
 				}
@@ -48,7 +48,7 @@ func TestOffsetsAsPeopleSaveThem(t *testing.T) {
 		var skipped int
 		lines, err := readOffsets(path, []string{"g"})
 		if err == nil {
-			selected, skipped, err = selectOffsets(lines, []string{"g"})
+			selected, skipped, err = selectOffsets(lines, []string{"g"}, nil)
 		}
 		if got := fmt.Sprintf("%v, skipped %d; %v", selected["g"], skipped, err); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
@@ -58,7 +58,7 @@ func TestOffsetsAsPeopleSaveThem(t *testing.T) {
 
 func TestOffsetsOfGroupsThatDifferByASpace(t *testing.T) {
 	at := query.TopicPartition{Topic: "t"}
-	got, _, err := selectOffsets([]offsetLine{{1, "g", at, 5}, {2, "g ", at, 7}}, []string{"g", "g "})
+	got, _, err := selectOffsets([]offsetLine{{1, "g", at, 5}, {2, "g ", at, 7}}, []string{"g", "g "}, nil)
 	if err != nil || got["g"][at] != 5 || got["g "][at] != 7 {
 		t.Errorf("got %v, %v", got, err)
 	}

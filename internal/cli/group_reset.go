@@ -198,7 +198,7 @@ func (f *clientFlags) resetGroups(cmd *cobra.Command, names []string, r *resetFl
 		}
 	}
 	if r.fromFile != nil {
-		if err := f.selectFromFile(names, r); err != nil {
+		if err := f.selectFromFile(cmd.Context(), names, r); err != nil {
 			return err
 		}
 	}
@@ -230,14 +230,20 @@ func (f *clientFlags) resetGroups(cmd *cobra.Command, names []string, r *resetFl
 }
 
 // selectFromFile sets r.offsets, and warns of the input that has no effect.
-func (f *clientFlags) selectFromFile(groups []string, r *resetFlags) error {
+func (f *clientFlags) selectFromFile(ctx context.Context, groups []string, r *resetFlags) (err error) {
 	if len(r.topics) > 0 {
 		if !f.Env.Script.IsForGroups() {
 			return exit.Usage(errors.New("--topic cannot be combined with --from-file, which resets every partition in the file"))
 		}
 		f.PrintWarning("--topic is ignored: --from-file resets every partition in the file")
 	}
-	offsets, skipped, err := selectOffsets(r.fromFile, groups)
+	var existing []string
+	if slices.ContainsFunc(r.fromFile, offsetLine.hasSpacesAroundGroup) {
+		if existing, err = f.groupNames(ctx, func(query.Group) bool { return true }); err != nil {
+			return fmt.Errorf("%s has spaces around a group's name, and the check for such a group failed: %w", r.file, err)
+		}
+	}
+	offsets, skipped, err := selectOffsets(r.fromFile, groups, existing)
 	if err != nil {
 		return exit.Usage(fmt.Errorf("--from-file: %s: %w", r.file, err))
 	}

@@ -117,6 +117,29 @@ func TestUndoFromStandardError(t *testing.T) {
 	}
 }
 
+// A properties file keeps the space after a group.id, so a cluster can have both "a" and "a ".
+func TestOffsetsOfAnExistingGroupWithASpace(t *testing.T) {
+	broker := withRecords(t).ListenAddrs()[0]
+	file := write(t, "all.csv", "a,t,0,3\na ,t,0,5\n")
+	for _, c := range []struct {
+		groups []string
+		want   string
+	}{
+		{[]string{"a", "a "}, "a,t,0,3\na ,t,0,5\n"}, // creates both
+		{[]string{"a"}, "t,0,3\n"},
+		{[]string{"a "}, "t,0,5\n"},
+	} {
+		args := []string{"group", "reset-offsets", "--from-file", file, "--execute", "--export", "-b", broker}
+		if code, out, errs := client(nil, "", append(args, c.groups...)...); code != exitOK || out != c.want {
+			t.Errorf("%q: exit code %d, offsets %q, want %q: %s", c.groups, code, out, c.want, errs)
+		}
+	}
+	code, out, errs := client(nil, "", "group", "reset-offsets", "a", "--from-file", write(t, "other.csv", "a ,t,0,5\n"), "-b", broker)
+	if code == exitOK || !strings.Contains(errs, "has no offsets for this group") {
+		t.Errorf("the offsets of the other group: exit code %d: %s%s", code, out, errs)
+	}
+}
+
 func TestUndoReset(t *testing.T) {
 	for name, x := range map[string]struct{ groups, former, replaced string }{
 		"consumer group": {"g", "jobs,0,1\njobs,1,none\n", "jobs,0,3\njobs,1,0\n"},
