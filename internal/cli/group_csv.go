@@ -65,7 +65,8 @@ func selectOffsets(lines []offsetLine, groups, existing []string) (selected offs
 			continue
 		}
 		if before, found := own[l.partition]; found && before.group != l.group && before.offset != l.offset {
-			return nil, 0, fmt.Errorf("lines %d and %d have different offsets for one partition, and their groups %q and %q differ only in spaces; remove one of them", before.number, l.number, before.group, l.group)
+			return nil, 0, fmt.Errorf("lines %d and %d have different offsets for one partition, and their groups %q and %q differ only in spaces; remove one of them",
+				before.number, l.number, before.group, l.group)
 		}
 		own[l.partition] = l
 	}
