@@ -47,6 +47,8 @@ func newBrokerList(f *clientFlags) *cobra.Command {
 		Long: `Lists the brokers that the cluster advertises to clients, with their addresses on this listener.
 Brokers that are down are not listed. Apache Kafka with KRaft reports any broker as the controller.
 For the standbys and volumes of an Ottla cluster, see "ottla cluster status".`,
+		Example: `  ottla broker list
+  ottla broker list -b kafka1.example.com:9092 -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.Query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
 				cluster, err := c.Brokers(ctx)

@@ -37,6 +37,9 @@ that broker has its own defaults for retention, pass them with --config or --set
 A broker refuses a catalog.log that has lost its end since a clean stop, or is an older copy.
 --accept-catalog accepts the file as it is, and sets log.removal.hold in it: the broker then removes
 nothing until you have reviewed the settings and lifted the hold.`,
+		Example: `  ottla check ./ottla-data
+  ottla check ./backup --config /etc/ottla/server.properties
+  ottla check ./ottla-data --repair`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if format != output.Text && format != output.JSON {
 				return exit.Usagef("--output %q: allowed: %s, %s", format, output.Text, output.JSON)

@@ -136,11 +136,17 @@ func Commands() *cobra.Command { return newRoot(&Env{}) }
 func newRoot(env *Env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "ottla",
-		Short: "A Kafka-protocol broker that remembers every idempotent producer exactly, in bounded memory",
-		Long: `A Kafka-protocol broker that remembers every idempotent producer exactly, in bounded memory.
+		Short: "A Kafka-protocol broker, and tools that investigate producer leaks on any Kafka cluster",
+		Long: `A Kafka-protocol broker, and tools that investigate producer leaks on any Kafka cluster.
 
-Without a command, ottla starts a broker, as "ottla serve" does: on 127.0.0.1:9092, with its data in
-./ottla-data. "ottla serve --help" lists all configuration keys.`,
+Without a command, ottla starts a broker, and takes the flags of "ottla serve". By default it
+listens on 127.0.0.1:9092, with its data in ./ottla-data. "ottla help keys" lists its settings.
+
+The manual starts at docs/README.md in Ottla's source. The deb and rpm packages install it as
+/usr/share/doc/ottla/docs/README.md.`,
+		Example: `  ottla serve --data ./ottla-data
+  ottla investigate -b kafka1.example.com:9092 --heap 6g
+  ottla topic create orders --partitions 6`,
 		Args:          usage.NoArgs,
 		Version:       version(),
 		SilenceErrors: true,
@@ -159,6 +165,7 @@ Without a command, ottla starts a broker, as "ottla serve" does: on 127.0.0.1:90
 	root.AddCommand(leakcmd.NewAutopsy(env))
 	root.AddCommand(leakcmd.NewInvestigate(env), gatecmd.New(env))
 	root.AddCommand(leakcmd.NewStorm(env), migratecmd.New(env), newSchema(env))
+	root.AddCommand(newKeysTopic())
 	acceptUnits(root)
 	return root
 }

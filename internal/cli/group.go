@@ -143,6 +143,8 @@ func newGroupDelete(f *clientFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete GROUP...", Aliases: []string{"rm"}, Short: "Delete groups that have no members, with their committed offsets",
 		Args: usage.WantArgs(1, -1, "at least one group"), ValidArgsFunction: f.completeGroups,
+		Example: `  ottla group delete billing
+  ottla group delete billing-test mailer-test --if-exists`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			results, attempts := map[string]error{}, map[string]int64{}
 			return f.Query(cmd.Context(), func(ctx context.Context, c *query.Client) error {

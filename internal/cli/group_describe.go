@@ -62,6 +62,8 @@ func newGroupDescribe(f *clientFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "describe GROUP...", Short: "Show members, committed offsets and lag of groups",
 		ValidArgsFunction: f.completeGroups,
+		Example: `  ottla group describe billing
+  ottla group describe --all-groups -o json`,
 		RunE: func(cmd *cobra.Command, names []string) (err error) {
 			switch {
 			case !all && len(names) == 0:

@@ -46,6 +46,9 @@ func newGroupList(f *clientFlags) *cobra.Command {
 		Aliases: []string{"ls"},
 		Short:   "List groups",
 		Args:    usage.NoArgs,
+		Example: `  ottla group list
+  ottla group list --topic orders
+  ottla group list --state Empty`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if l.states, err = choices("--state", l.states, groupStates); err != nil {
 				return err

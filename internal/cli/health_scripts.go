@@ -43,9 +43,10 @@ func (f *clientFlags) bootstrapOnly(cmd *cobra.Command, args []string) error {
 func newClusterID(env *Env) *cobra.Command {
 	f := &clientFlags{}
 	cmd := &cobra.Command{
-		Use:   "cluster-id",
-		Short: "Print the id of a running cluster, as kafka-cluster.sh does",
-		Args:  f.bootstrapOnly,
+		Use:     "cluster-id",
+		Short:   "Print the id of a running cluster, as kafka-cluster.sh does",
+		Args:    f.bootstrapOnly,
+		Example: "  ottla cluster cluster-id -b kafka1.example.com:9092",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.Do(cmd.Context(), func(ctx context.Context, c connect.Admin) error {
 				metadata, err := brokerMetadata(ctx, c)
@@ -83,9 +84,10 @@ type apiVersions struct {
 func newBrokerAPIVersions(env *Env) *cobra.Command {
 	f := &clientFlags{}
 	cmd := &cobra.Command{
-		Use:   "broker-api-versions",
-		Short: "List the request versions of each broker, as Kafka's script does",
-		Args:  f.bootstrapOnly,
+		Use:     "broker-api-versions",
+		Short:   "List the request versions of each broker, as Kafka's script does",
+		Args:    f.bootstrapOnly,
+		Example: "  ottla broker-api-versions -b kafka1.example.com:9092",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.Do(cmd.Context(), func(ctx context.Context, c connect.Admin) error {
 				metadata, err := brokerMetadata(ctx, c)

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	"ottla/internal/cli/usage"
 	"ottla/internal/investigate/report"
 )
 
@@ -21,9 +24,102 @@ var (
 	exampleWord = regexp.MustCompile(`(?:-\S+ [./]*\b)?(?:'[^']*'|"[^"]*"|\S)+`)
 )
 
-// printHelp is the help function of all commands. It prints cobra's usual layout, wrapped to helpColumns.
+// tasks groups the top-level commands, in the order of the help. Cobra's own groups are always sorted by name.
+var tasks = []struct {
+	title    string
+	commands []string
+}{
+	{"Start here", []string{"serve", "investigate"}},
+	{"Work with topics and records", []string{"topic", "produce", "consume", "group", "txn", "schema", "console"}},
+	{"Trace and prevent producer leaks", []string{"producers", "autopsy", "gate", "storm"}},
+	{"Control access", []string{"user", "acl", "quota"}},
+	{"Operate brokers", []string{"ready", "broker", "cluster", "broker-api-versions"}},
+	{"Move, check and restore data", []string{"migrate", "check", "restore", "dump"}},
+}
+
+// printHelp is the help function of all commands. It prints cobra's usual layout, but with commands and flags in
+// groups, and wrapped to helpColumns.
 func printHelp(cmd *cobra.Command, _ []string) {
-	fmt.Fprint(cmd.OutOrStdout(), wrapHelp(strings.TrimSpace(cmp.Or(cmd.Long, cmd.Short))+"\n\n"+cmd.UsageString()))
+	var page helpPage
+	page.WriteString(strings.TrimSpace(cmp.Or(cmd.Long, cmd.Short)) + "\n")
+	var forms string
+	if cmd.Runnable() {
+		forms = "  " + cmd.UseLine() + "\n"
+	}
+	if cmd.HasAvailableSubCommands() {
+		forms += "  " + cmd.CommandPath() + " [command]"
+	}
+	page.section("Usage", forms)
+	if len(cmd.Aliases) > 0 {
+		page.section("Aliases", "  "+cmd.NameAndAliases())
+	}
+	page.section("Examples", cmd.Example)
+	page.commands(cmd)
+	if cmd.HasParent() { // The root has the flags of serve, which would push its commands off the screen.
+		page.flags(cmd.LocalFlags())
+		page.section("Global Flags", cmd.InheritedFlags().FlagUsages())
+	}
+	if cmd.HasAvailableSubCommands() {
+		fmt.Fprintf(&page, "\nUse \"%s [command] --help\" for more information about a command.\n", cmd.CommandPath())
+	}
+	fmt.Fprint(cmd.OutOrStdout(), wrapHelp(page.String()))
+}
+
+// helpPage collects the sections of a command's help.
+type helpPage struct{ strings.Builder }
+
+// section adds a section, unless its body is empty.
+func (p *helpPage) section(title, body string) {
+	if body != "" {
+		fmt.Fprintf(p, "\n%s:\n%s\n", title, strings.TrimRight(body, " \n"))
+	}
+}
+
+// commands lists the subcommands of parent, and those of the root by task.
+func (p *helpPage) commands(parent *cobra.Command) {
+	unlisted := slices.DeleteFunc(slices.Clone(parent.Commands()), func(c *cobra.Command) bool {
+		return !c.IsAvailableCommand() && c.Name() != "help"
+	})
+	if parent.HasParent() {
+		p.section("Available Commands", commandRows(unlisted))
+		return
+	}
+	for _, task := range tasks {
+		var listed []*cobra.Command
+		for _, name := range task.commands {
+			i := slices.IndexFunc(unlisted, func(c *cobra.Command) bool { return c.Name() == name })
+			listed = append(listed, unlisted[i])
+			unlisted = slices.Delete(unlisted, i, i+1)
+		}
+		p.section(task.title, commandRows(listed))
+	}
+	p.section("Other commands", commandRows(unlisted))
+}
+
+// commandRows returns a row for each command. Two spaces end the name, so that wrapHelp finds the description.
+func commandRows(commands []*cobra.Command) string {
+	var rows strings.Builder
+	for _, c := range commands {
+		fmt.Fprintf(&rows, "  %-*s  %s\n", c.NamePadding(), c.Name(), c.Short)
+	}
+	return rows.String()
+}
+
+// flags lists flags in the groups of usage.GroupFlags. The groups are in the order of their first flags.
+func (p *helpPage) flags(all *pflag.FlagSet) {
+	var titles []string
+	groups := map[string]*pflag.FlagSet{}
+	all.VisitAll(func(f *pflag.Flag) {
+		title := cmp.Or(usage.FlagGroup(f), "Flags")
+		if groups[title] == nil {
+			titles = append(titles, title)
+			groups[title] = &pflag.FlagSet{} // It keeps the order in which flags are added.
+		}
+		groups[title].AddFlag(f)
+	})
+	for _, title := range titles {
+		p.section(title, groups[title].FlagUsages())
+	}
 }
 
 // wrapHelp wraps the lines of text that are wider than helpColumns.

@@ -200,6 +200,8 @@ func (f *registryCommand) list() *cobra.Command {
 		Aliases: []string{"ls"},
 		Short:   "List the subjects, or the versions of one",
 		Args:    usage.WantArgs(0, 1, "at most one subject"),
+		Example: `  ottla schema list
+  ottla schema list orders-value --deleted`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			return f.with(ctx, func(c registryClient) error {
@@ -251,6 +253,9 @@ func (f *registryCommand) show() *cobra.Command {
 		Use:   "show {SUBJECT | --id ID}",
 		Short: "Print a schema",
 		Args:  usage.WantArgs(0, 1, "one subject, or --id"),
+		Example: `  ottla schema show orders-value
+  ottla schema show orders-value --version 2
+  ottla schema show --id 17`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			byID := cmd.Flags().Changed("id")
 			byVersion := cmd.Flags().Changed("version")
@@ -393,6 +398,8 @@ func (f *registryCommand) delete() *cobra.Command {
 
 The deletion is soft: the versions are no longer listed, but records that have their ids can still
 be read. Repeat the command with --permanent to remove them. Such records then become unreadable.`,
+		Example: `  ottla schema delete orders-value --version 2
+  ottla schema delete orders-value`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			return f.with(ctx, func(c registryClient) (err error) {

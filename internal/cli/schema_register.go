@@ -62,6 +62,8 @@ func (f *registryCommand) check() *cobra.Command {
 
 Any valid schema may be the first version of a new subject. But the check fails if the name seems to
 be meant for an existing subject, as "orders" is for "orders-value", unless you pass --new.`,
+		Example: `  ottla schema check orders-value order.avsc
+  ottla schema check orders-value order.proto --reference money.proto=money:1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			offered, err := file.read(args[1], cmd.InOrStdin())
 			if err != nil {

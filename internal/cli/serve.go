@@ -24,13 +24,27 @@ import (
 )
 
 func newServe(env *Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "serve", Short: "Run the broker", Args: usage.NoArgs}
+	cmd := &cobra.Command{
+		Use:   "serve",
+		Short: "Run the broker",
+		Long: `Runs the broker until you press Ctrl-C or send it SIGTERM.
+
+The common settings have flags. All others are configuration keys, which you set with --set, in the
+file of --config, or in the environment. "ottla help keys" lists all keys with their defaults.`,
+		Example: `  ottla serve
+  ottla serve --data /var/lib/ottla --set log.retention.ms=7d
+  ottla serve --config /etc/ottla/server.properties --check-config`,
+		Args: usage.NoArgs,
+	}
 	addServeFlags(cmd, env)
-	cmd.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		printHelp(cmd, args)
-		fmt.Fprintf(cmd.OutOrStdout(), "\n%s", wrapHelp(config.Help()))
-	})
 	return cmd
+}
+
+// newKeysTopic returns the topic of `ottla help keys`. It is hidden, so that no list of commands has it.
+func newKeysTopic() *cobra.Command {
+	topic := &cobra.Command{Use: "keys", Short: "The configuration keys of the broker", Hidden: true}
+	topic.SetHelpFunc(func(cmd *cobra.Command, _ []string) { fmt.Fprint(cmd.OutOrStdout(), wrapHelp(config.Help())) })
+	return topic
 }
 
 // addServeFlags gives a command the flags of the configuration table and makes it serve.

@@ -60,6 +60,8 @@ func newTopicList(f *clientFlags) *cobra.Command {
 	var wide wideFlag
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List topics", Args: usage.NoArgs,
+		Example: `  ottla topic list
+  ottla topic list -b kafka1.example.com:9092 --internal -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.Query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
 				all, err := c.Topics(ctx)
@@ -199,6 +201,8 @@ func newTopicDelete(f *clientFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete TOPIC...", Aliases: []string{"rm"}, Short: "Delete topics and their data", Args: usage.WantArgs(1, -1, "at least one topic name"),
 		ValidArgsFunction: f.CompleteTopics,
+		Example: `  ottla topic delete greetings
+  ottla topic delete orders-test payments-test --if-exists`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			names, err := f.selectTopics(cmd, names, true)
 			if err != nil {
@@ -446,6 +450,9 @@ func newTopicDescribe(f *clientFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "describe TOPIC...", Short: "Show partitions, offsets and configuration of topics",
 		ValidArgsFunction: f.CompleteTopics,
+		Example: `  ottla topic describe orders
+  ottla topic describe orders --time 2026-01-31T12:00:00Z
+  ottla topic describe --under-replicated-partitions`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			names, err := f.selectTopics(cmd, names, false)
 			switch {

@@ -35,6 +35,7 @@ func newTxnDescribe(f *clientFlags) *cobra.Command {
 		Short:             "Show the producer, the state and the partitions of transactional ids",
 		Args:              usage.WantArgs(1, -1, "at least one transactional id"),
 		ValidArgsFunction: f.completeTxns,
+		Example:           "  ottla txn describe payments-3",
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			return describeAll(f, cmd, ids, f.transactions, describeTxnBatch)
 		},

@@ -46,6 +46,8 @@ func newTxnHanging(f *clientFlags) *cobra.Command {
 		Long: `Finds transactions that are open on a partition although no coordinator tracks them there. They
 never complete, so consumers with isolation.level=read_committed cannot read past their first
 record.`,
+		Example: `  ottla txn hanging
+  ottla txn hanging --topic orders --all --longer-than 15m`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if h.partition >= 0 && len(h.topics) != 1 {
 				return exit.Usage(errors.New("--partition requires exactly one --topic"))

@@ -38,6 +38,8 @@ func newTxnProducers(f *clientFlags) *cobra.Command {
 		Long: `Lists the idempotent and transactional producers for which a topic's partitions keep state. It shows
 each producer's last write, and the first offset of its open transaction.`,
 		ValidArgsFunction: f.completeOneTopic,
+		Example: `  ottla txn producers orders
+  ottla txn producers orders --partition 0,1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.transactions(cmd.Context(), func(ctx context.Context, c txnClient) error {
 				topics := kadm.TopicsSet{}

@@ -93,6 +93,8 @@ func newUserList(f *clientFlags) *cobra.Command {
 		Aliases:           []string{"ls", "describe"},
 		Short:             "List users with their SCRAM mechanisms and super user status",
 		ValidArgsFunction: f.completeUsers,
+		Example: `  ottla user list
+  ottla user list payments -o json`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return f.Query(cmd.Context(), func(ctx context.Context, q *query.Client) error {
 				found, errs, err := describeUsers(ctx, q, names...)
@@ -217,6 +219,8 @@ func newUserPassword(f *clientFlags) *cobra.Command {
 		Args:              usage.WantArgs(1, 1, oneUserName),
 		Long:              "Changes a user's password. Existing connections remain open. " + passwordHelp,
 		ValidArgsFunction: f.completeUsers,
+		Example: `  ottla user password payments
+  ottla user password payments --password-file password.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			// Invalid flags fail before the command connects. The default mechanisms are known only afterwards.
 			if _, err := c.chosen(nil); err != nil {
@@ -295,6 +299,7 @@ func newUserRemove(f *clientFlags) *cobra.Command {
 
 A user's ACLs are kept, and apply to any later user with the same name. To remove them, use "ottla
 acl remove --user USER".`,
+		Example: "  ottla user remove payments",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return f.Query(cmd.Context(), func(ctx context.Context, q *query.Client) error {
 				var errs []error

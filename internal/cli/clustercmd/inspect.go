@@ -237,6 +237,9 @@ if a problem is found. If the store's log is in a database, the command needs --
 
 It also compares the volumes with each other: their lists of topics and settings, and each open
 transaction with its coordinator. They differ only if one has lost commits.`,
+		Example: `  ottla cluster check --store s3://bucket/orders
+  ottla cluster check --store s3://bucket/orders --log postgres://ottla@db/ottla
+  ottla cluster check --config /etc/ottla/server.properties`,
 	}, func(cmd *cobra.Command, store string, db clustertool.Database, _ []string, logger *slog.Logger) error {
 		var report inspect.Report
 		o := clustertool.InspectOptions{FS: env.FS, Temp: os.TempDir(), Location: store, Database: db, Logger: logger}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/base/loopback"
@@ -91,9 +92,21 @@ func NewInvestigate(env *cmdenv.Env) *cobra.Command {
 	f.addScan(cmd, env)
 	f.addBefore(cmd, env)
 	f.addOutput(cmd, env)
+	groupInvestigateFlags(cmd.Flags())
 	cmd.AddCommand(newInvestigateExplain())
 	cmd.AddCommand(newInvestigateFleet(env), newInvestigateWatch(env))
 	return cmd
+}
+
+func groupInvestigateFlags(p *pflag.FlagSet) {
+	usage.GroupFlags(p, "Connect to the cluster", "bootstrap", "config", "x")
+	usage.GroupFlags(p, "Describe the brokers", "heap", "heap-used", "kafka-version", "compact-headers", "broker-config")
+	usage.GroupFlags(p, "Limit the scan", "max-bytes", "max-requests", "max-time", "timeout", "set-max", "dry-run")
+	usage.GroupFlags(p, "Choose the evidence", "interval", "skip", "only", "topic", "metrics", "logs", "show-ids")
+	usage.GroupFlags(p, "Save and compare scans", "record", "replay", "verify-fix")
+	usage.GroupFlags(p, "Check whether an event fits into the heap", "before", "broker")
+	usage.GroupFlags(p, "Choose the report and the exit code",
+		"output", "html", "markdown", "remedies", "remedies-for", "verbose", "no-color", "quiet", "width", "fail-on")
 }
 
 func (f *investigateFlags) addScan(cmd *cobra.Command, env *cmdenv.Env) {

@@ -55,6 +55,8 @@ A birth is a producer's first batch on a partition. The columns are:
   LIVING    producer-partition pairs with a write within producer.id.expiration.ms; Apache Kafka keeps each on its heap
   SLOWED    births throttled by producer_birth_rate
   TRIAL     births that producer_birth_rate_trial would have throttled`, sources.RateSeconds),
+		Example: `  ottla producers top
+  ottla producers top --sources -n 50`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if count < 1 {
 				return exit.Usagef("--count %d: want at least 1", count)
@@ -177,6 +179,8 @@ func newProducersDescribe(f *connect.Client) *cobra.Command {
 "ottla txn producers TOPIC" lists ids.
 
 The command needs DESCRIBE on the cluster or, with --topic, READ on that topic.`,
+		Example: `  ottla producers describe 4012
+  ottla producers describe 4012 4013 --topic orders`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids := make([]int64, len(args))
 			for i, arg := range args {

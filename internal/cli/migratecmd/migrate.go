@@ -36,7 +36,7 @@ var migrateCommands = []struct {
 	{migrate.Check, "Show what would be copied, what would not, and how long it takes",
 		`Shows what "start" would copy, what it would not, and how long the copy takes. It also lists topics
 that must move together because a group reads them all. It changes nothing on either side.
-The exit code is 1 if a topic is blocked.`,
+The exit code is 1 if a topic is blocked. "ottla migrate start --help" explains --accept.`,
 		" --from kafka1:9092 --topics 'mail.*'"},
 	{migrate.Start, "Start to copy topics",
 		`Creates the topics and returns. The broker copies them in the background, also after a restart.
@@ -47,7 +47,16 @@ With the same --from flags and topics, --rate also works while the source is dow
 
 The source may be a broker that serves a copy of this cluster's backup. Then only the topics and
 their committed offsets are copied, and --as can give a topic another name. With --standby, the
-broker adds new topics by itself, and keeps the ACLs and quotas up to date.`,
+broker adds new topics by itself, and keeps the ACLs and quotas up to date.
+
+An ordinary move needs no --accept. Add "--accept records" only if a message asks for it:
+
+- You restore a topic from a standby, or from its backup, that had not copied all of the original.
+  The command refuses, because another backup may have more. With the flag, it restores the part
+  that the source has, and the other records remain missing.
+- A version before 0.8 ran the copy of a compacted topic, and did not check for missed deletions.
+  The copy is "unverified": it may still have keys that were erased on the source. With the flag,
+  you keep that copy as it is, instead of copying the topic again.`,
 		" --from kafka1:9092 --from-config kafka.properties --topics 'mail.*'"},
 	{migrate.Status, "Show the lag, rate and time left of each copy",
 		`Shows the state of each copy, and its differences from the source. The lag is the number of offsets

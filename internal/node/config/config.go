@@ -1,5 +1,5 @@
 // Package config owns the configuration of one broker process: it reads the table of keys (base/configkey), from which
-// command-line flags, environment variables, the properties file, the text of `ottla serve --help`
+// command-line flags, environment variables, the properties file, the text of `ottla help keys`
 // and docs/reference/configuration.md are all made, and the rules by which their values are
 // checked and override each other. It must not know what any key is used for: node reads the values
 // and builds the broker from them.

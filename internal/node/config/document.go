@@ -65,10 +65,13 @@ func orNone(value string) string {
 
 const helpWidth = 100
 
-// Help lists all keys for the terminal, for `ottla serve --help`.
+// Help lists all keys for the terminal, for `ottla help keys`.
 func Help() string {
 	var b strings.Builder
-	b.WriteString("Configuration keys, for --set, the file and the environment (OTTLA_ and the key in capitals with underscores):\n")
+	b.WriteString(`The configuration keys of "ottla serve", with their defaults. Set a key with --set KEY=VALUE, in the
+file of --config, or in the environment, as OTTLA_ and the key in capitals with underscores.
+To search this list, run "ottla help keys | less".
+`)
 	for s := range configkey.SectionCount {
 		fmt.Fprintf(&b, "\n%s\n", s)
 		for i := range table {

@@ -124,7 +124,7 @@ func (e *unknownKeyError) Error() string {
 	return fmt.Sprintf("%v %q%s", ErrUnknownKey, shorten(e.name), meant)
 }
 
-const noSuggestion = " (`ottla serve --help` lists all keys)"
+const noSuggestion = " (`ottla help keys` lists all keys)"
 
 // suggest names the key that was probably meant.
 func suggest(name string) string {

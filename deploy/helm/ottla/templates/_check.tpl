@@ -210,7 +210,7 @@
 {{- $text := last . | trim -}}
 {{- $general := regexReplaceAll `^listener\.name\.[^.]+\.((plain|scram-sha-256|scram-sha-512|oauthbearer)\.)?` $key "" -}}
 {{- if not (hasKey (first .) $general) -}}
-  {{- fail (printf "config.%s is not a key of this version of Ottla; `ottla serve --help` lists the keys" $key) -}}
+  {{- fail (printf "config.%s is not a key of this version of Ottla; `ottla help keys` lists the keys" $key) -}}
 {{- end -}}
 {{- $rule := get (first .) $general -}}
 {{- if not $text -}}
