@@ -64,8 +64,7 @@ func (m *migration) addFlags(p *pflag.FlagSet) {
 		p.BoolVar(&m.noQuotas, "no-quotas", false, "do not copy or compare quotas")
 		p.BoolVar(&m.standby, "standby", false, "keep copying new topics that match, ACLs and quotas, so that the source may die at any time")
 		p.StringVar(&m.as, "as", "", "restore the one selected topic of a backup under this name")
-		p.StringSliceVar(&m.accept, "accept", nil,
-			"accept a risk of this `KIND`; the only kind is records: a restore may lack records, or an unverified copy may keep erased keys")
+		p.StringSliceVar(&m.accept, "accept", nil, "accept a risk of this `KIND`; the only kind is records: a restore may lack records, or an unverified copy may keep erased keys")
 	}
 	if m.operation == migrate.Resume {
 		p.StringSliceVar(&m.accept, "accept", nil,
