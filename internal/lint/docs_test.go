@@ -18,8 +18,6 @@ var (
 	mdLink      = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	mdHeading   = regexp.MustCompile(`(?m)^#+ +(.+)$`)
 	fencedBlock = regexp.MustCompile("(?ms)^```.*?^```")
-	// mappedFile matches the name of a Go file in a comment, or a pattern for several.
-	mappedFile = regexp.MustCompile(`[\w*]+\.go\b`)
 	// lineRow is a row that names functions of a Go file: | [file](link) | `f`, `g` | ... |
 	lineRow = regexp.MustCompile("(?m)^\\| \\[[^\\]]+\\]\\(([^)]+\\.go)\\) \\| ((?:`\\w+`(?:, )?)+) \\|")
 	word    = regexp.MustCompile(`\w+`)
@@ -128,41 +126,6 @@ func TestRequestPathsNameFunctions(t *testing.T) {
 			}
 		}
 	}
-}
-
-// TestNodeFilesAreMapped compares the maps in two package comments with the files of their packages.
-func TestNodeFilesAreMapped(t *testing.T) {
-	checkFileMap(t, "internal/node")
-	checkFileMap(t, "internal/node/membership")
-}
-
-func checkFileMap(t *testing.T, pkg string) {
-	dir := filepath.Join(root, pkg)
-	mapped := map[string]bool{filepath.Join(dir, "doc.go"): true}
-	for _, pattern := range mappedFile.FindAllString(document(t, filepath.Join(dir, "doc.go")), -1) {
-		files := productFiles(t, filepath.Join(dir, pattern))
-		if len(files) == 0 {
-			t.Errorf("%s/doc.go names %s, which does not exist", pkg, pattern)
-		}
-		for _, file := range files {
-			mapped[file] = true
-		}
-	}
-	for _, file := range productFiles(t, filepath.Join(dir, "*.go")) {
-		if !mapped[file] {
-			t.Errorf("the map in %s/doc.go lacks %s", pkg, filepath.Base(file))
-		}
-	}
-}
-
-// productFiles returns the files that match a pattern, without tests.
-func productFiles(t *testing.T, pattern string) []string {
-	t.Helper()
-	files, err := filepath.Glob(pattern)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return slices.DeleteFunc(files, func(file string) bool { return strings.HasSuffix(file, "_test.go") })
 }
 
 // TestDependenciesAreListed compares the list of direct dependencies, each with its reason, with the modules

@@ -12,17 +12,4 @@
 //   - The roster lists the other brokers with their settings.
 //   - A broker is unfit while it has a problem such as a full disk. It then serves volumes only if no fit broker can.
 //     It is stuck if it cannot create objects in the store, or use the database.
-//
-// # Files
-//
-//   - Joining: process.go, settings.go, startup.go, startupaddress.go, copiedstore.go.
-//   - Following the controller: level2.go, cluster.go, listeners.go, route.go, silentowners.go.
-//   - Serving, splitting and handing over volumes: volumeset.go, ownership.go, handover.go.
-//   - Being the controller: controller.go, racks.go.
-//   - Brokers with other settings or versions: agreement.go, roster.go, catalogformat.go.
-//   - Fitness and status: fitness.go, overview.go.
-//   - Erasure, and the settings of the bucket: erasure.go, bucketwatch.go.
-//   - The log in a database: database*.go.
-//   - The pause for an export: exportpause.go.
-//   - A store at level 1: level1*.go.
 package membership
