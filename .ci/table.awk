@@ -11,6 +11,11 @@ $2 == "FAILED" || ($2 == "ok" && $5 >= soak) {
   used[$1] = $4
 }
 
+# The step has passed after its failure, but must run again.
+$2 == "outdated" && ($1 in result) && result[$1] == "FAILED" {
+  delete result[$1]
+}
+
 $2 == "explained" {
   for (n = 1; n <= failures[$1]; n++) {
     if (!(($1, n) in explanation)) explanation[$1, n] = $3

@@ -81,6 +81,13 @@ func (r *repository) wantMade(want ...string) {
 	}
 }
 
+// commit commits the changes of a script, in which edit FILE creates or changes a file.
+func (r *repository) commit(script string) {
+	r.t.Helper()
+	r.run(0, `edit() { mkdir -p "$(dirname "$1")" && echo '# changed' >>"$1"; }
+		`+script+" && git add . && git commit -qm next")
+}
+
 func (r *repository) list(options string) []string {
 	return strings.Fields(r.run(0, ".ci/run --list "+options))
 }
@@ -104,8 +111,73 @@ func TestResumeRunsWhatHasNotPassed(t *testing.T) {
 	r.run(0, "git clone -q . ../other && ../other/.ci/run --long --resume", `failed at .*\n  explanation: The disk was full`)
 	r.wantMade()
 
-	r.run(0, "git commit -q --allow-empty -m second && .ci/run --resume fuzz")
-	r.wantMade("fuzz")
+	r.run(0, "git commit -q --allow-empty -m second && .ci/run --long --resume")
+	r.wantMade()
+}
+
+func TestPassHoldsUntilItsFilesChange(t *testing.T) {
+	const all = "test migrate registry rules cluster-long"
+	for name, changes := range map[string][]struct{ script, repeated string }{
+		"own files": {
+			{"edit test/migrate/main_test.go", "test migrate"},
+			{"chmod +x test/migrate/main_test.go", "test migrate"},
+			{"git mv test/migrate/main_test.go test/migrate/other_test.go", "test migrate"},
+			{"git rm -rq test/migrate", ""}, // These are the files of the first pass.
+			{"edit test/console/requirements.txt", "test registry"},
+			{"edit test/stress/main.go", "test"},
+			{"edit internal/node/node_test.go", "test rules"},
+			{"edit docs/cluster/postgres.md", "test rules"},
+		},
+		"product": {
+			{"edit internal/node/node.go", all},
+			{"edit internal/investigate/explain/pages/code.md", all},
+			{"edit go.mod", all},
+			{"git mv internal/node/node.go internal/node/node_test.go", all},
+		},
+		"shared and unknown files": {
+			{"edit Makefile", all},
+			{"edit .ci/files.sh", all},
+			{"edit test/harness/broker.go", all},
+			{"edit internal/security/certs/testdata/key.pem", all},
+			{"edit test/lagging/main.go", all},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRepository(t)
+			r.run(0, ".ci/run "+all)
+			r.wantMade(strings.Fields(all)...)
+			for _, c := range changes {
+				t.Log(c.script)
+				r.commit(c.script)
+				r.run(0, ".ci/run --resume "+all)
+				r.wantMade(strings.Fields(c.repeated)...)
+			}
+		})
+	}
+}
+
+func TestFailureOutlivesAMendOfItsStep(t *testing.T) {
+	r := newRepository(t)
+	r.run(1, "FAIL=migrate .ci/run migrate queues")
+	r.commit("edit test/migrate/main_test.go")
+	r.run(1, ".ci/run --results migrate queues", `^migrate +FAILED`, `^queues +ok`)
+	r.run(1, ".ci/run --resume migrate queues", `^migrate +ok.*\n  failed at .*\n  it needs an explanation`)
+	r.commit("edit test/migrate/main_test.go")
+	r.run(0, ".ci/run --explain migrate 'The test did not wait.'")
+	r.run(1, ".ci/run --results migrate", `^migrate +not run`)
+	r.run(0, ".ci/run --resume migrate queues", "explanation: The test did not wait")
+	r.wantMade("migrate", "queues", "migrate", "migrate")
+}
+
+// A package that the product or the shared harness imports is a part of them.
+func TestSharedFilesImportNoSeparateOnes(t *testing.T) {
+	r := newRepository(t)
+	root, err := filepath.Abs("../..")
+	r.must(err)
+	r.dir = root
+	r.run(0, `source .ci/files.sh && set -f
+		imports=$(printf '"ottla/%s[/"]\n' $separate)
+		git -c safe.directory='*' grep -e "$imports" -- $(shared_files) || [ $? = 1 ]`, `\A\z`)
 }
 
 func TestExplanationCoversNoLaterFailure(t *testing.T) {
