@@ -78,7 +78,7 @@ func (f *Forecast) estimateLogs() (out partitionLogs) {
 	written := f.lastWrites()
 	sizes := f.bytesPerProducer()
 	startStay := setup.ReplacedExpirations(f.Scan.Brokers, f.Life.StateLife).AtStart
-	idle := f.idlePartitions()
+	idle := f.idlePartitions(written)
 	estimated := map[past.PartitionKey]bool{}
 	for _, t := range f.Topics {
 		if t.Trend == nil || t.Forecast == nil {
@@ -174,10 +174,9 @@ func (f *Forecast) lastWrites() map[past.PartitionKey]time.Time {
 }
 
 // idlePartitions returns the partitions whose newest record was read, and is older than idleAfter. A leak with keys can
-// leave some partitions of its topic while it runs.
-func (f *Forecast) idlePartitions() map[past.PartitionKey]bool {
+// leave some partitions of its topic while it runs. written is the result of lastWrites.
+func (f *Forecast) idlePartitions(written map[past.PartitionKey]time.Time) map[past.PartitionKey]bool {
 	idle := map[past.PartitionKey]bool{}
-	written := f.lastWrites()
 	for i := range f.Scan.Tails {
 		key := past.PartitionKey{Topic: f.Scan.Tails[i].Topic, Index: f.Scan.Tails[i].Partition}
 		idle[key] = f.Scan.Started.Sub(written[key]) > idleAfter
