@@ -89,8 +89,7 @@ func (f *Findings) recreated() Horseman {
 		h.Status, h.Confidence = Half, evidence.Likely
 		h.Sentence = "the brokers remember many producers that wrote one record each, but no new ones were seen"
 	case f.byNumbers(&h):
-	case len(f.Topics) == 0 && suspect.LeakInLogs(f.Scan.Attributions) != "":
-		h.Status, h.Confidence, h.Sentence = Half, evidence.Likely, suspect.LeakInLogs(f.Scan.Attributions)
+	case len(f.Topics) == 0 && f.byLogs(&h):
 	default:
 		f.recreatedAbsent(&h)
 	}
@@ -98,6 +97,18 @@ func (f *Findings) recreated() Horseman {
 		h.Evidence = append(h.Evidence, Number{Name: "producer ids handed out", Value: f.Births.PerSecond * 60, Unit: "/min", Error: f.Births.Error * 60, Source: f.Births.Source, How: f.Births.How})
 	}
 	return h
+}
+
+// byLogs judges H1 by the clients in the brokers' logs, and reports whether they show a leak.
+func (f *Findings) byLogs(h *Horseman) bool {
+	leak := suspect.LeakInLogs(f.Scan.Attributions)
+	if leak == "" {
+		return false
+	}
+	h.Status = Half
+	h.Confidence = evidence.Likely
+	h.Sentence = leak
+	return true
 }
 
 // recreatedAbsent rules H1 out if a leak would have shown: in the topics, all of which were read, or in the counter.
