@@ -20,14 +20,17 @@ const (
 // patterns select topics. An empty list selects all.
 type patterns []*regexp.Regexp
 
-func compile(texts []string) (ps patterns, err error) {
+func compile(texts []string) (patterns, error) { return compileFlag("--topics", texts) }
+
+// compileFlag compiles the values of a flag, which its errors name.
+func compileFlag(flag string, texts []string) (ps patterns, err error) {
 	if len(strings.Join(texts, "|")) > patternBytesMax {
-		return nil, fmt.Errorf("the patterns of --topics are limited to %d bytes in all", patternBytesMax)
+		return nil, fmt.Errorf("the patterns of %s are limited to %d bytes in all", flag, patternBytesMax)
 	}
 	for _, text := range texts {
 		p, err := regexp.Compile(text)
 		if err != nil {
-			return nil, fmt.Errorf("--topics takes regular expressions such as 'mail.*': %w", err)
+			return nil, fmt.Errorf("%s takes regular expressions such as 'mail.*': %w", flag, err)
 		}
 		p.Longest()
 		ps = append(ps, p)

@@ -65,10 +65,8 @@ func (m *Manager) selectionFor(j *job, l *link) (s migrate.Selection, err error)
 	if len(s.Groups) > storedPatternsMax {
 		return s, fmt.Errorf("the patterns of --groups are limited to %d bytes in all", storedPatternsMax)
 	}
-	if _, err := compile(lines(s.Groups)); err != nil {
-		return s, fmt.Errorf("%s", strings.Replace(err.Error(), "--topics", "--groups", 1))
-	}
-	return s, nil
+	_, err = compileFlag("--groups", lines(s.Groups))
+	return s, err
 }
 
 // noteStart stores in a record how a start has selected the topic. A standby's topic also keeps the patterns that do
