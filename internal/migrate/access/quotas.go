@@ -127,14 +127,15 @@ func (in Quotas) plan(p *QuotaPlan, q Quota, there float64) {
 	}
 }
 
-// Pending lists the Changes as differences, for a report that precedes them.
-func (p QuotaPlan) Pending() (r Report) {
+// Pending lists the Changes as differences, for a report that precedes them. The reasons name actor as the step
+// that applies them.
+func (p QuotaPlan) Pending(actor string) (r Report) {
 	for _, c := range p.Changes {
 		if c.Value > 0 {
-			r.differ(kindQuota, migrate.Pending, c.describe(c.Value), "finish sets the quota")
+			r.differ(kindQuota, migrate.Pending, c.describe(c.Value), actor+" sets the quota")
 		} else if c.Set {
 			r.differ(kindQuota, migrate.Pending, c.describe(0),
-				"the source no longer has the quota, so finish removes it")
+				"the source no longer has the quota, so "+actor+" removes it")
 		}
 	}
 	slices.SortFunc(r.Differences, func(a, b migrate.Difference) int { return cmp.Compare(a.Name, b.Name) })

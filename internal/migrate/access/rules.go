@@ -93,15 +93,16 @@ func (in Rules) Plan() RulePlan {
 	return p.RulePlan
 }
 
-// Pending lists the Changes as differences, for a report that precedes them.
-func (p RulePlan) Pending() (r Report) {
+// Pending lists the Changes as differences, for a report that precedes them. The reasons name actor as the step
+// that applies them.
+func (p RulePlan) Pending(actor string) (r Report) {
 	for _, c := range p.Changes {
 		switch c.Origin {
 		case Copied:
-			r.differ(kindACL, migrate.Pending, c.Rule.String(), "finish adds the rule")
+			r.differ(kindACL, migrate.Pending, c.Rule.String(), actor+" adds the rule")
 		case "":
 			r.differ(kindACL, migrate.Pending, c.Rule.String(),
-				"the source no longer has the rule, so finish removes it")
+				"the source no longer has the rule, so "+actor+" removes it")
 		}
 	}
 	return r

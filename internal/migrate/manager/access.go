@@ -56,11 +56,20 @@ type accessScope struct {
 	selection migrate.Selection
 	step      accessStep
 	accepted  bool // the user has accepted migrate.OfAccess
+	resumes   bool // a resumed copy will apply the changes, instead of finish
 	// postpone is called, unless it is nil, just before rules would change. If it returns true, they do not.
 	postpone func() bool
 }
 
 func (s accessScope) applies() bool { return s.step == atStart || s.step == atFinish }
+
+// actor returns the subject of the reasons that predict a change.
+func (s accessScope) actor() string {
+	if s.resumes {
+		return "the resumed copy"
+	}
+	return "finish"
+}
 
 func (s accessScope) groupNames() (names []string) {
 	for _, g := range s.groups {
@@ -189,7 +198,7 @@ func (m *Manager) followRules(
 	}
 	r.add(plan.Report)
 	if s.step == beforeFinish {
-		r.add(plan.Pending())
+		r.add(plan.Pending(s.actor()))
 	}
 	if !s.applies() {
 		return nil
@@ -287,7 +296,7 @@ func (m *Manager) followQuotas(
 	}
 	r.add(plan.Report)
 	if s.step == beforeFinish {
-		r.add(plan.Pending())
+		r.add(plan.Pending(s.actor()))
 	}
 	if !s.applies() {
 		return nil

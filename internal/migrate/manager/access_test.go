@@ -62,8 +62,7 @@ func onMail(user string, permission kmsg.ACLPermissionType) acl.Rule {
 		Principal: acl.UserType + user, Host: acl.AnyHost, Operation: kmsg.ACLOperationRead, Permission: permission}
 }
 
-// severities compares the access to the topic mail, and returns the severities of the differences in ACLs.
-func (s *secured) severities(scope accessScope) string {
+func (s *secured) compare(scope accessScope) accessReport {
 	ctx, cancel := context.WithCancel(s.Context())
 	defer cancel()
 	l, err := s.manager.connect(ctx, s.manager.sources()[s.manager.copies()[0].Source])
@@ -71,8 +70,13 @@ func (s *secured) severities(scope accessScope) string {
 	scope.topics = []string{"mail"}
 	r, err := s.manager.compareAccess(ctx, l, scope)
 	s.must(err)
+	return r
+}
+
+// severities compares the access to the topic mail, and returns the severities of the differences in ACLs.
+func (s *secured) severities(scope accessScope) string {
 	var all []migrate.Severity
-	for _, d := range r.differences {
+	for _, d := range s.compare(scope).differences {
 		if d.Kind == migrate.OfAccess {
 			all = append(all, d.Severity)
 		}
@@ -180,4 +184,14 @@ func TestTopicWithoutRulesIsNotOpened(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestComparisonPredictsTheChangesOfFinish(t *testing.T) {
+	run(t, func(f *fixture) {
+		old, added := onMail("a", kmsg.ACLPermissionTypeAllow), onMail("b", kmsg.ACLPermissionTypeAllow)
+		s := secure(f, old)
+		f.do(migrate.Start, "mail")
+		f.with(func() { s.there = []acl.Rule{added} })
+		f.has(s.compare(accessScope{step: beforeFinish}).differences, "finish adds the rule", "so finish removes it")
+	})
 }

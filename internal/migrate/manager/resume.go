@@ -221,7 +221,13 @@ func (m *Manager) compareResumed(ctx context.Context, r *resumption, source migr
 		if groups.err != nil && len(groups.groups) == 0 {
 			r.omit(migrate.OfAccess, everything, "the ACLs of groups cannot be compared: %v", groups.err)
 		}
-		scope := accessScope{topics: part.names(), groups: groups.groups, selection: selection, step: beforeFinish}
+		scope := accessScope{
+			topics:    part.names(),
+			groups:    groups.groups,
+			selection: selection,
+			step:      beforeFinish,
+			resumes:   true,
+		}
 		report, err := m.compareAccess(ctx, l, scope)
 		if err != nil {
 			return err
@@ -269,7 +275,6 @@ func (r *resumption) addAccess(report accessReport) {
 		unread := d.Kind == migrate.OfQuotas && d.Name == everything && d.Severity == migrate.Warning
 		if d.Severity == migrate.Pending || unread {
 			d.Severity = migrate.Blocking
-			d.Reason = strings.Replace(d.Reason, "finish ", "the resumed copy ", 1)
 		}
 		if d.Kind == migrate.OfAccess || d.Kind == migrate.OfQuotas {
 			r.differences = append(r.differences, d)

@@ -91,7 +91,7 @@ func TestResumeNeedsConfirmationOfAccess(t *testing.T) {
 			f.Fatal("the rule was followed without a confirmation")
 		}
 		f.has(resp.Error, "--accept settings,access")
-		f.has(resp.Differences, revoked.String(), "adds the rule", "to 5000")
+		f.has(resp.Differences, revoked.String(), "the resumed copy adds the rule", "to 5000")
 		f.has(f.resume("mail.*", migrate.OfSettings).Error, "--accept access")
 		f.equal("", f.resume("mail.*", migrate.OfSettings, migrate.OfAccess).Error)
 		f.pass(time.Minute)
