@@ -3,7 +3,7 @@ version: "2"
 
 run:
   relative-path-mode: gomod
-  build-tags: [checks]
+  build-tags: [checks, e2e]
 
 linters:
   default: none

@@ -17,6 +17,7 @@ SOAK ?= 1
 soak = $(shell echo $$(($(1) * $(SOAK))))
 SEED_FLAG = $(if $(SEED),-seed $(SEED))
 ONE_TEST = bash scripts/one-test.sh
+E2E = GO="$(GO)" bash scripts/e2e.sh
 TXNCHECK = $(GO) run ./test/txncheck -ottla bin/ottla
 
 MAKEFLAGS += --no-print-directory
@@ -141,7 +142,7 @@ postgres-long: ## postgres with all faults, at level 2, and with a broker that d
 LINT_RULES = $(GO) test ./internal/lint
 
 lint: ## go vet, gofmt, and the rules for the code and the manual
-	$(GO) vet -tags checks ./...
+	$(GO) vet -tags checks,e2e ./...
 	@# Some tests download the source of other projects into .cache.
 	@! find . -name .cache -prune -o -name '*.go' -exec gofmt -l {} + | grep .
 	$(LINT_RULES)
@@ -193,7 +194,7 @@ streams-suite: build ## Apache Kafka's own integration tests of Streams and of k
 	test/compat/suites/run.sh bin/ottla streams
 
 lag-long: build ## The lag of groups and their alerts with a real Prometheus, through a restart and a takeover
-	$(GO) run ./test/lag single cluster
+	$(E2E) ./test/lag single cluster
 
 random: ## Ottla and Apache Kafka respond alike to random requests, and have the same APIs and keys
 	$(ONE_TEST) ./test/reference TestKeysAndVersions -kafka 4.4.0

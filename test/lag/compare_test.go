@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package lag
 
 import (
 	"errors"
@@ -49,8 +51,8 @@ var lags = []struct {
 }
 
 func (t *trial) createGroups() {
-	created, err := t.admin.CreateTopics(t.ctx, partitions, 1, nil, "orders", "sales", "payments", "counts", "paid")
-	t.must(errors.Join(err, created.Error()))
+	created, err := t.admin.CreateTopics(t.Ctx, partitions, 1, nil, "orders", "sales", "payments", "counts", "paid")
+	t.Must(errors.Join(err, created.Error()))
 	t.produce("orders", recordsPerPartition)
 	t.commit("classic", "orders", partitions, 1)
 	t.commit("consumer", "orders", partitions, 2)
@@ -63,9 +65,9 @@ func (t *trial) createGroups() {
 
 	t.ottla("topic create ledger")
 	writer := t.newClient(kgo.TransactionalID("ledger"))
-	t.must(writer.BeginTransaction())
-	t.must(writer.ProduceSync(t.ctx, &kgo.Record{Topic: "ledger"}).FirstErr())
-	t.must(writer.EndTransaction(t.ctx, kgo.TryCommit))
+	t.Must(writer.BeginTransaction())
+	t.Must(writer.ProduceSync(t.Ctx, &kgo.Record{Topic: "ledger"}).FirstErr())
+	t.Must(writer.EndTransaction(t.Ctx, kgo.TryCommit))
 	t.commit("marker", "ledger", 1, 1)
 	t.joinWithoutCommits("marker", "ledger")
 
@@ -81,18 +83,18 @@ func (t *trial) createGroups() {
 // createStreamsGroup lets an application process its input, kills it, and writes more. Its member remains, which
 // matters because Kafka's tool shows only the partitions of members.
 func (t *trial) createStreamsGroup() {
-	jars, err := harness.KafkaStreamsClassPath(t.ctx, harness.KafkaVersion)
-	t.must(err)
-	t.classPath = t.dir + ":" + jars
-	t.output("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", jars, "-d", t.dir,
+	jars, err := harness.KafkaStreamsClassPath(t.Ctx, harness.KafkaVersion)
+	t.Must(err)
+	t.classPath = t.Dir + ":" + jars
+	t.CombinedOutput("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", jars, "-d", t.Dir,
 		"test/compat/ecosystem/streams/Orders.java")
 	t.produce("sales", 1)
 	t.produce("payments", 1)
 	app := t.start("streams.log", t.java("Orders", t.bootstrap(), "streams", "sales", "payments", "counts", "paid",
-		t.file("state"), "group.protocol=streams", "processing.guarantee=at_least_once", "commit.interval.ms=300",
+		t.File("state"), "group.protocol=streams", "processing.guarantee=at_least_once", "commit.interval.ms=300",
 		inMemory)...)
-	t.await("the commits of the streams group", func() error {
-		offsets, err := t.admin.FetchOffsets(t.ctx, "streams")
+	t.Await("the commits of the streams group", func() error {
+		offsets, err := t.admin.FetchOffsets(t.Ctx, "streams")
 		if len(offsets["sales"]) < partitions || len(offsets["payments"]) < partitions {
 			return errors.Join(err, fmt.Errorf("it has committed %v", offsets))
 		}
@@ -109,7 +111,7 @@ func (t *trial) produce(topic string, n int) {
 		text := fmt.Append(nil, i)
 		records = append(records, &kgo.Record{Topic: topic, Partition: int32(i % partitions), Key: text, Value: text})
 	}
-	t.must(t.client.ProduceSync(t.ctx, records...).FirstErr())
+	t.Must(t.client.ProduceSync(t.Ctx, records...).FirstErr())
 }
 
 // commit commits the same offset for the first n partitions.
@@ -118,7 +120,7 @@ func (t *trial) commit(group, topic string, n int32, offset int64) {
 	for p := range n {
 		offsets.AddOffset(topic, p, offset, -1)
 	}
-	t.must(t.admin.CommitAllOffsets(t.ctx, group, offsets))
+	t.Must(t.admin.CommitAllOffsets(t.Ctx, group, offsets))
 }
 
 // joinWithoutCommits adds a member that sends heartbeats, but processes nothing.
@@ -128,7 +130,7 @@ func (t *trial) joinWithoutCommits(group, topic string, options ...kgo.Opt) {
 
 func (t *trial) java(args ...string) []string {
 	return append([]string{
-		"java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.io.tmpdir=" + t.dir,
+		"java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.io.tmpdir=" + t.Dir,
 		"-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", t.classPath,
 	}, args...)
 }
@@ -145,23 +147,23 @@ func (t *trial) compareLags() {
 	for _, tool := range []tool{consumerGroups, shareGroups, streamsGroups} {
 		command := t.java("org.apache.kafka.tools."+tool.class, "--bootstrap-server", t.bootstrap(),
 			"--timeout", "60000", "--describe")
-		out := t.output(append(command, strings.Fields(tool.args)...)...)
+		out := t.CombinedOutput(append(command, strings.Fields(tool.args)...)...)
 		outputs += out
 		if err := addLags(printed, out); err != nil {
-			t.must(fmt.Errorf("%s: %w:\n%s", tool.script, err, out))
+			t.Fatalf("%s: %v:\n%s", tool.script, err, out)
 		}
 	}
 	for _, want := range lags {
 		got, found := printed[want.subscription]
 		if !found || got != want.kafka {
-			t.must(fmt.Errorf("want a lag of %d for %v in:\n%s", want.kafka, want.subscription, outputs))
+			t.Fatalf("want a lag of %d for %v in:\n%s", want.kafka, want.subscription, outputs)
 		}
-		t.logf("group %-10s topic %-8s  Kafka's tool %2d  Prometheus %2d", want.group, want.topic, got, want.series)
+		t.Logf("group %-10s topic %-8s  Kafka's tool %2d  Prometheus %2d", want.group, want.topic, got, want.series)
 	}
 	const perGroup = `{__name__=~"ottla_group_.+", __name__!="ottla_group_dead_letters_total", group!=""}`
 	t.awaitValue("max(count by (__name__, group, topic) ("+perGroup+"))", 1)
 	brokers := t.query("count by (instance) (" + perGroup + ")")
-	t.logf("each series comes from one broker; brokers with such series: %d", len(brokers))
+	t.Logf("each series comes from one broker; brokers with such series: %d", len(brokers))
 }
 
 // addLags adds the lags in the tables of a tool's output to sums.
@@ -190,5 +192,5 @@ func (t *trial) checkTopicSeries() {
 	t.awaitValue(`sum(ottla_topic_records_in_total{topic="orders"})`, partitions*recordsPerPartition)
 	size := t.awaitSamples(`sum(ottla_topic_bytes_in_total{topic="orders"}) > 0`)[0].value()
 	t.awaitValue(`sum(ottla_topic_size_bytes{topic="orders"})`, int(size))
-	t.logf("topic orders has received %d records, and stores their %.0f bytes", partitions*recordsPerPartition, size)
+	t.Logf("topic orders has received %d records, and stores their %.0f bytes", partitions*recordsPerPartition, size)
 }

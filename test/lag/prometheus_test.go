@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package lag
 
 import (
 	"encoding/json"
@@ -53,24 +55,24 @@ func fasterRules(shipped string) (string, error) {
 }
 
 func (t *trial) startPrometheus() {
-	server, err := harness.Prometheus(t.ctx)
-	t.must(err)
+	server, err := harness.Prometheus(t.Ctx)
+	t.Must(err)
 	shipped, err := os.ReadFile("deploy/prometheus/ottla.rules.yml")
-	t.must(err)
+	t.Must(err)
 	rules, err := fasterRules(string(shipped))
-	t.must(err)
+	t.Must(err)
 	var targets []string
 	for _, b := range t.cluster.Brokers {
 		targets = append(targets, b.HTTP)
 	}
 	config := fmt.Appendf(nil, prometheusConfig, scrapeInterval, strings.Join(targets, `", "`))
-	t.must(os.WriteFile(t.file("rules.yml"), []byte(rules), 0o600))
-	t.must(os.WriteFile(t.file("prometheus.yml"), config, 0o600))
-	t.must(harness.FreeAddresses(&t.prometheus))
-	p := t.start("prometheus.log", server, "--config.file", t.file("prometheus.yml"),
-		"--storage.tsdb.path", t.file("tsdb"), "--web.listen-address", t.prometheus)
-	_, err = p.Await(t.ctx, "Server is ready")
-	t.must(err)
+	t.Must(os.WriteFile(t.File("rules.yml"), []byte(rules), 0o600))
+	t.Must(os.WriteFile(t.File("prometheus.yml"), config, 0o600))
+	t.Must(harness.FreeAddresses(&t.prometheus))
+	p := t.start("prometheus.log", server, "--config.file", t.File("prometheus.yml"),
+		"--storage.tsdb.path", t.File("tsdb"), "--web.listen-address", t.prometheus)
+	_, err = p.Await(t.Ctx, "Server is ready")
+	t.Must(err)
 }
 
 // sample is an element of the result of a query.
@@ -87,10 +89,10 @@ func (s sample) value() float64 {
 // query evaluates an expression at the current time.
 func (t *trial) query(expr string) []sample {
 	address := "http://" + t.prometheus + "/api/v1/query?query=" + url.QueryEscape(expr)
-	request, err := http.NewRequestWithContext(t.ctx, http.MethodGet, address, nil)
-	t.must(err)
+	request, err := http.NewRequestWithContext(t.Ctx, http.MethodGet, address, nil)
+	t.Must(err)
 	response, err := http.DefaultClient.Do(request)
-	t.must(err)
+	t.Must(err)
 	var body struct {
 		Error string
 		Data  struct{ Result []sample }
@@ -100,14 +102,14 @@ func (t *trial) query(expr string) []sample {
 		err = errors.New(body.Error)
 	}
 	if err != nil {
-		t.must(fmt.Errorf("failed to evaluate %s: %w", expr, err))
+		t.Fatalf("failed to evaluate %s: %v", expr, err)
 	}
 	return body.Data.Result
 }
 
 // awaitSamples waits until an expression has a result, and returns it.
 func (t *trial) awaitSamples(expr string) (samples []sample) {
-	t.await(expr, func() error {
+	t.Await(expr, func() error {
 		samples = t.query(expr)
 		if len(samples) == 0 {
 			return errors.New("the result is empty")
@@ -119,7 +121,7 @@ func (t *trial) awaitSamples(expr string) (samples []sample) {
 
 // awaitValue waits until the result of an expression is one sample with the given value.
 func (t *trial) awaitValue(expr string, want int) {
-	t.await(fmt.Sprint(expr, " = ", want), func() error {
+	t.Await(fmt.Sprint(expr, " = ", want), func() error {
 		samples := t.query(expr)
 		if len(samples) != 1 || samples[0].value() != float64(want) {
 			return fmt.Errorf("the result is %v", samples)
@@ -131,11 +133,11 @@ func (t *trial) awaitValue(expr string, want int) {
 // checkPanels checks that each query of the dashboard has a result.
 func (t *trial) checkPanels() {
 	text, err := os.ReadFile("deploy/grafana/groups.json")
-	t.must(err)
+	t.Must(err)
 	var dashboard struct {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
-	t.must(json.Unmarshal(text, &dashboard))
+	t.Must(json.Unmarshal(text, &dashboard))
 	variables := strings.NewReplacer("$job", ".*", "$group", ".*", "$topic", ".*", "$__rate_interval", "1m")
 	queries := 0
 	for _, panel := range dashboard.Panels {
@@ -145,7 +147,7 @@ func (t *trial) checkPanels() {
 		}
 	}
 	if queries == 0 {
-		t.must(errors.New("the dashboard has no queries"))
+		t.Fatalf("the dashboard has no queries")
 	}
-	t.logf("each of the dashboard's %d queries has a result", queries)
+	t.Logf("each of the dashboard's %d queries has a result", queries)
 }

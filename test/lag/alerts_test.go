@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package lag
 
 import (
 	"fmt"
@@ -30,8 +32,8 @@ const (
 func (t *trial) feed(topic string) {
 	client := t.newClient(kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	go func() {
-		for timing.Sleep(t.ctx, 500*time.Millisecond) {
-			client.Produce(t.ctx, &kgo.Record{Topic: topic}, nil) // The client retries without a limit.
+		for timing.Sleep(t.Ctx, 500*time.Millisecond) {
+			client.Produce(t.Ctx, &kgo.Record{Topic: topic}, nil) // The client retries without a limit.
 		}
 	}()
 }
@@ -40,8 +42,8 @@ func (t *trial) feed(topic string) {
 func (t *trial) consume(process func(*kgo.Record), options ...kgo.Opt) {
 	client := t.newClient(append(options, kgo.FetchMaxWait(500*time.Millisecond))...)
 	go func() {
-		for t.ctx.Err() == nil {
-			client.PollFetches(t.ctx).EachRecord(process)
+		for t.Ctx.Err() == nil {
+			client.PollFetches(t.Ctx).EachRecord(process)
 		}
 	}()
 }
@@ -71,7 +73,7 @@ func (t *trial) startStoppedConsumer() {
 	t.produce("events", recordsPerPartition)
 	t.commit(stoppedGroup, "events", partitions, readPerPartition)
 	t.joinWithoutCommits(stoppedGroup, "events")
-	t.logf("the member of group %s stops reading a topic that keeps %s", stoppedGroup, retention)
+	t.Logf("the member of group %s stops reading a topic that keeps %s", stoppedGroup, retention)
 }
 
 // checkDeadListener runs an application with one group, and a consumer for each of two topics. One of them ends.
@@ -89,14 +91,14 @@ func (t *trial) checkDeadListener() {
 	t.produce(dead, recordsPerPartition)
 	t.awaitAlert(unsubscribedAlert, group)
 	if fired := t.query(firing(".+", group)); len(fired) != 1 || fired[0].Labels["topic"] != dead {
-		t.must(fmt.Errorf("want only the early warning for %s, but got %v", dead, fired))
+		t.Fatalf("want only the early warning for %s, but got %v", dead, fired)
 	}
 
 	t.ottla("topic alter " + dead + " --set retention.ms=1000")
 	t.awaitAlert(lostAlert, group)
 	t.awaitValue(fmt.Sprintf("ottla_group_unsubscribed{group=%q, topic=%q}", group, dead), 1)
 	t.awaitValue(fmt.Sprintf("sum(ottla_group_lost_records_total{group=%q})", group), partitions*recordsPerPartition)
-	t.logf("$ ottla group describe %s\n%s", group, strings.TrimSpace(t.ottla("group describe "+group)))
+	t.Logf("$ ottla group describe %s\n%s", group, strings.TrimSpace(t.ottla("group describe "+group)))
 }
 
 func firing(alert, group string) string {
@@ -105,18 +107,18 @@ func firing(alert, group string) string {
 
 func (t *trial) awaitAlert(alert, group string) {
 	t.awaitSamples(firing(alert, group))
-	t.logf("%s fires for group %s", alert, group)
+	t.Logf("%s fires for group %s", alert, group)
 }
 
 func (t *trial) awaitAlertEnd(alert, group string) {
 	t.awaitValue("absent("+firing(alert, group)+")", 1)
-	t.logf("%s has cleared for group %s", alert, group)
+	t.Logf("%s has cleared for group %s", alert, group)
 }
 
 func (t *trial) checkLoss() {
 	const lost = partitions * (recordsPerPartition - readPerPartition)
 	t.awaitValue(fmt.Sprintf("sum(ottla_group_lost_records_total{group=%q})", stoppedGroup), lost)
-	t.logf("the counter has %d lost records\n$ ottla group describe %s\n%s", lost, stoppedGroup,
+	t.Logf("the counter has %d lost records\n$ ottla group describe %s\n%s", lost, stoppedGroup,
 		strings.TrimSpace(t.ottla("group describe "+stoppedGroup)))
 }
 
@@ -124,7 +126,7 @@ func (t *trial) checkLoss() {
 func (t *trial) checkAlertHistory() {
 	for _, group := range []string{healthyGroup, "finished", "marker", "memberless", "share"} {
 		if fired := t.query("count_over_time(" + firing(".+", group) + "[1h])"); len(fired) > 0 {
-			t.must(fmt.Errorf("alerts have fired for a group that needs no action: %v", fired))
+			t.Fatalf("alerts have fired for a group that needs no action: %v", fired)
 		}
 	}
 	t.awaitValue(fmt.Sprintf("count(ottla_group_lag_offsets{group=%q})", healthyGroup), 1)
@@ -135,10 +137,10 @@ func (t *trial) checkAlertHistory() {
 		starts = append(starts, first[0].value()-float64(t.began.Unix()))
 	}
 	if !slices.IsSorted(starts) {
-		t.must(fmt.Errorf("the alerts stalled, near and lost first fired after %.0f s, which is out of order", starts))
+		t.Fatalf("the alerts stalled, near and lost first fired after %.0f s, which is out of order", starts)
 	}
 	if again := t.query(firing(lostAlert, stoppedGroup)); len(again) > 0 {
-		t.must(fmt.Errorf("the old loss fires again after the broker was killed: %v", again))
+		t.Fatalf("the old loss fires again after the broker was killed: %v", again)
 	}
-	t.logf("the alerts stalled, near and lost first fired after %.0f s; healthy groups had none", starts)
+	t.Logf("the alerts stalled, near and lost first fired after %.0f s; healthy groups had none", starts)
 }
