@@ -271,10 +271,10 @@ queues-long: ## queues on S3, brokers with planted mistakes, and the memory for 
 MIGRATE ?= kafka queues running cluster restore-cluster standby-cluster mishaps kafka-2.3 kafka-2.6 kafka-2.8 kafka-3.9
 
 migrate: build ## Migration, restore and standby under load and faults
-	$(GO) run ./test/migrate ottla restore standby
+	$(E2E) ./test/migrate ottla restore standby
 
 migrate-long: build ## Migration from several versions of Kafka, and with clusters
-	$(GO) run ./test/migrate $(MIGRATE)
+	$(E2E) ./test/migrate $(MIGRATE)
 
 mirrormaker: build ## The recipes for MirrorMaker, and the survey of two versions of Kafka
 	$(GO) run ./test/mirrormaker

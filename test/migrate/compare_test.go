@@ -1,6 +1,6 @@
 //go:build checks
 
-package main
+package migrate
 
 import (
 	"fmt"

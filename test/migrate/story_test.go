@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"encoding/json"
@@ -12,6 +14,7 @@ import (
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/protocol/migrate"
 	"ottla/test/harness"
+	"ottla/test/harness/e2e"
 )
 
 const (
@@ -49,7 +52,7 @@ func story(version string) func(*trial) {
 		app.awaitMore(20) // The consumers must find these records on the target.
 		app.stop()
 		printed := target.migrate("finish", "--topics", allTopics)
-		t.require(!matches("has members", printed), "finish takes an empty group for an active one")
+		t.Require(!matches("has members", printed), "finish takes an empty group for an active one")
 		compare(source, target.side, ordersTopic)
 		m.compareOffsets()
 		k.Kill()
@@ -62,13 +65,13 @@ func story(version string) func(*trial) {
 		app.awaitMore(100)
 		app.stop()
 		app.checkRecords(target.side)
-		t.logf("Ottla has each of the %d acknowledged records at its offset, %d of them from Kafka", len(app.acknowledged()), onKafka)
+		t.Logf("Ottla has each of the %d acknowledged records at its offset, %d of them from Kafka", len(app.acknowledged()), onKafka)
 		for _, c := range m.consumers {
 			before := c.delivered
 			c.awaitEnd(target.side)
 			c.leave()
 			c.awaitEnd(target.side)
-			t.logf("%s has read each record once: %d before the move, %d after it", c.name, before, c.delivered-before)
+			t.Logf("%s has read each record once: %d before the move, %d after it", c.name, before, c.delivered-before)
 		}
 		target.stopAndCheck()
 	}
@@ -76,38 +79,39 @@ func story(version string) func(*trial) {
 
 // compileClients compiles the Java clients for a version of Kafka, and returns the command that runs a class.
 func (t *trial) compileClients(version string) []string {
-	jars, err := harness.KafkaClassPath(t.ctx, version)
-	t.must(err)
-	t.output("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", jars, "-d", t.file("classes"),
+	jars, err := harness.KafkaClassPath(t.Ctx, version)
+	t.Must(err)
+	t.CombinedOutput("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", jars, "-d", t.File("classes"),
 		"test/migrate/Leaker.java", "test/migrate/Reader.java")
-	return slices.Concat([]string{"java", "-cp", jars + ":" + t.file("classes")}, smallJVM)
+	return slices.Concat([]string{"java", "-cp", jars + ":" + t.File("classes")}, smallJVM)
 }
 
 // investigate requires that a report names the leaking topic and application, and mentions the move.
 func (s *side) investigate() {
 	common := []string{"investigate", "-q", "--heap", "320m", "--fail-on", "never"}
-	recording := s.file("scan.json")
-	text := s.output(s.binary, append(common, "-b", s.bootstrap(), "--interval", "10s", "--record", recording)...)
-	s.logf("$ ottla investigate\n%s", indent(text))
-	out, err := exec.CommandContext(s.ctx, s.binary, append(common, "--replay", recording, "-o", "json")...).Output()
+	recording := s.File("scan.json")
+	text := s.CombinedOutput(slices.Concat([]string{s.Binary}, common,
+		[]string{"-b", s.bootstrap(), "--interval", "10s", "--record", recording})...)
+	s.Logf("$ ottla investigate\n%s", indent(text))
+	out, err := exec.CommandContext(s.Ctx, s.Binary, append(common, "--replay", recording, "-o", "json")...).Output()
 	var v diagnose.Verdict
-	s.must(err, json.Unmarshal(out, &v))
+	s.Must(err, json.Unmarshal(out, &v))
 	leaks := v.Leaks()
-	s.require(len(leaks) == 1 && leaks[0].Name == ordersTopic, "the report has %d leaks, want %s",
+	s.Require(len(leaks) == 1 && leaks[0].Name == ordersTopic, "the report has %d leaks, want %s",
 		len(leaks), ordersTopic)
-	s.require(len(leaks[0].Who) > 0 && leaks[0].Who[0].Name == leakerName, "the report suspects %+v", leaks[0].Who)
-	s.require(v.Migration != "", "the report does not mention ottla migrate")
+	s.Require(len(leaks[0].Who) > 0 && leaks[0].Who[0].Name == leakerName, "the report suspects %+v", leaks[0].Who)
+	s.Require(v.Migration != "", "the report does not mention ottla migrate")
 }
 
 // requireReaders requires that a dry run reports each group as active.
 func (m *move) requireReaders() {
 	r, err := m.target.query("finish", "--dry-run", "--topics", allTopics)
-	m.require(len(r.Topics) > 0, "the dry run has failed: %v", err)
+	m.Require(len(r.Topics) > 0, "the dry run has failed: %v", err)
 	for _, c := range m.consumers {
 		reported := slices.ContainsFunc(r.Differences, func(d migrate.Difference) bool {
 			return d.Kind == migrate.OfReaders && d.Name == c.name
 		})
-		m.require(reported, "the group %s is active, but the differences are %+v", c.name, r.Differences)
+		m.Require(reported, "the group %s is active, but the differences are %+v", c.name, r.Differences)
 	}
 }
 
@@ -116,16 +120,16 @@ func (m *move) compareOffsets() {
 	for _, c := range m.consumers {
 		var offsets [2][partitions]int64
 		for i, s := range []*side{m.source, m.target} {
-			committed, err := s.admin.FetchOffsets(m.ctx, c.name)
-			m.must(err, committed.Error())
+			committed, err := s.admin.FetchOffsets(m.Ctx, c.name)
+			m.Must(err, committed.Error())
 			for p, o := range committed[ordersTopic] {
 				offsets[i][p] = o.At
 			}
 		}
 		sameAndMidway := offsets[0] == offsets[1] && slices.Max(offsets[0][:]) > 0 &&
 			!reached(offsets[0][:], m.source.ends(ordersTopic))
-		m.require(sameAndMidway, "the offsets of %s on both sides are %v", c.name, offsets)
-		m.logf("the group %s is at %v on both sides", c.name, offsets[0])
+		m.Require(sameAndMidway, "the offsets of %s on both sides are %v", c.name, offsets)
+		m.Logf("the group %s is at %v on both sides", c.name, offsets[0])
 	}
 }
 
@@ -136,35 +140,35 @@ type leaker struct {
 	process *harness.Process
 }
 
-func (l *leaker) results() string { return l.file("leaker") }
+func (l *leaker) results() string { return l.File("leaker") }
 
 func (l *leaker) start(s *side) {
-	l.must(os.RemoveAll(l.results() + ".stop"))
+	l.Must(os.RemoveAll(l.results() + ".stop"))
 	args := []string{"Leaker", s.bootstrap(), ordersTopic, l.results()}
 	l.process = l.startClient("leaker", slices.Concat(l.jvm, args))
 }
 
 func (l *leaker) stop() {
-	l.must(os.WriteFile(l.results()+".stop", nil, 0o644))
+	l.Must(os.WriteFile(l.results()+".stop", nil, 0o644))
 	if err := l.process.Wait(); err != nil {
-		l.must(l.process.Failure("has failed", err))
+		l.Must(l.process.Failure("has failed", err))
 	}
 }
 
 // acknowledged returns the lines of the results.
 func (l *leaker) acknowledged() []string {
 	text, err := os.ReadFile(l.results())
-	l.require(err == nil || errors.Is(err, os.ErrNotExist), "%v", err)
+	l.Require(err == nil || errors.Is(err, os.ErrNotExist), "%v", err)
 	return slices.Collect(strings.Lines(string(text)))
 }
 
 func (l *leaker) awaitMore(n int) {
 	goal := len(l.acknowledged()) + n
-	l.await("the application", func() error {
+	l.Await("the application", func() error {
 		if !l.process.Alive() {
-			l.must(l.process.Failure("has exited by itself", l.process.Wait()))
+			l.Must(l.process.Failure("has exited by itself", l.process.Wait()))
 		}
-		return unless(len(l.acknowledged()) >= goal, "it has sent fewer than %d records", goal)
+		return e2e.Unless(len(l.acknowledged()) >= goal, "it has sent fewer than %d records", goal)
 	})
 }
 
@@ -180,7 +184,7 @@ func (l *leaker) checkRecords(s *side) {
 	want := l.acknowledged()
 	slices.Sort(stored)
 	slices.Sort(want)
-	l.require(slices.Equal(stored, want), "the %d stored records differ from the %d acknowledged ones", len(stored), len(want))
-	l.require(len(sum(views).producers) == len(want), "%d records have %d producers",
+	l.Require(slices.Equal(stored, want), "the %d stored records differ from the %d acknowledged ones", len(stored), len(want))
+	l.Require(len(sum(views).producers) == len(want), "%d records have %d producers",
 		len(want), len(sum(views).producers))
 }

@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"slices"
@@ -26,36 +28,36 @@ type single struct {
 }
 
 func (t *trial) startOttla(name string, settings ...string) *single {
-	b, err := harness.Start(t.ctx, harness.Options{
-		Binary:   t.binary,
-		Data:     t.file(name),
-		Log:      t.file(name + ".log"),
+	b, err := harness.Start(t.Ctx, harness.Options{
+		Binary:   t.Binary,
+		Data:     t.File(name),
+		Log:      t.File(name + ".log"),
 		Settings: slices.Concat(fewShards, settings),
 	})
-	t.must(err)
+	t.Must(err)
 	s := &single{broker: b}
-	t.cleanup(func() { s.broker.Kill() })
+	t.Cleanup(func() { s.broker.Kill() })
 	s.side = t.connect(b.Address)
 	return s
 }
 
 func (s *single) kill() {
 	if !s.broker.Alive() {
-		s.must(s.broker.Failure("has exited by itself", s.broker.Wait()))
+		s.Must(s.broker.Failure("has exited by itself", s.broker.Wait()))
 	}
 	s.broker.Kill()
 }
 
 func (s *single) start() {
-	b, err := s.broker.Restart(s.ctx)
-	s.must(err)
+	b, err := s.broker.Restart(s.Ctx)
+	s.Must(err)
 	s.broker = b
 }
 
 // stopAndCheck stops the broker, and checks its data directory.
 func (s *single) stopAndCheck() {
-	s.must(s.broker.Stop(s.ctx))
-	s.logf("$ ottla check\n%s", indent(s.output(s.binary, "check", s.broker.Data)))
+	s.Must(s.broker.Stop(s.Ctx))
+	s.Logf("$ ottla check\n%s", indent(s.CombinedOutput(s.Binary, "check", s.broker.Data)))
 }
 
 func indent(text string) string {
@@ -65,13 +67,13 @@ func indent(text string) string {
 
 // launchKafka starts a Kafka broker without waiting for it.
 func (t *trial) launchKafka(name string, o harness.KafkaOptions) *harness.Kafka {
-	o.Dir = t.file(name)
+	o.Dir = t.File(name)
 	o.JVM = smallJVM
 	o.Settings = slices.Concat(harness.KafkaSmall, cleanSoon, []string{"log.initial.task.delay.ms=1000"}, o.Settings)
-	k, err := harness.NewKafka(t.ctx, o)
-	t.must(err)
-	t.cleanup(k.Kill)
-	t.must(k.Launch(t.ctx))
+	k, err := harness.NewKafka(t.Ctx, o)
+	t.Must(err)
+	t.Cleanup(k.Kill)
+	t.Must(k.Launch(t.Ctx))
 	return k
 }
 
@@ -79,9 +81,9 @@ func (t *trial) launchKafka(name string, o harness.KafkaOptions) *harness.Kafka 
 func (t *trial) connectKafka(brokers ...*harness.Kafka) *side {
 	var addresses []string
 	for _, k := range brokers {
-		t.must(k.AwaitMetadata(t.ctx, k.Address))
+		t.Must(k.AwaitMetadata(t.Ctx, k.Address))
 		addresses = append(addresses, k.Address)
 	}
-	t.logf("Kafka %s serves at %s", brokers[0].Version, strings.Join(addresses, ","))
+	t.Logf("Kafka %s serves at %s", brokers[0].Version, strings.Join(addresses, ","))
 	return t.connect(addresses...)
 }

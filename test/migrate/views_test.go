@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"fmt"
@@ -57,16 +59,16 @@ func compare(source, target *side, topics ...string) {
 		for _, level := range []isolation{uncommitted, committed} {
 			to := target.read(topic, level) // First, because the source keeps removing records.
 			from := source.read(topic, level)
-			t.require(len(to) == len(from), "%s has %d partitions, and its copy %d", topic, len(from), len(to))
+			t.Require(len(to) == len(from), "%s has %d partitions, and its copy %d", topic, len(from), len(to))
 			for p := range from {
 				err := compareViews(from[p], to[p], level, compacted)
-				t.require(err == nil, "%s-%d, %v: %v", topic, p, level, err)
+				t.Require(err == nil, "%s-%d, %v: %v", topic, p, level, err)
 			}
 			original[level] = sum(from)
 			copied[level] = sum(to)
 		}
 		all := copied[uncommitted]
-		t.logf("%s matches: %d records, %d committed; the copy has %d records, %d holes, %d producers, epochs up to %d, starts %v",
+		t.Logf("%s matches: %d records, %d committed; the copy has %d records, %d holes, %d producers, epochs up to %d, starts %v",
 			topic, original[uncommitted].records, original[committed].records, all.records, all.holes,
 			len(all.producers), all.highestEpoch, target.starts(topic))
 	}

@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"context"
@@ -12,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/test/harness"
+	"ottla/test/harness/e2e"
 )
 
 // queueBatches is the number of batches of jobs in each queue.
@@ -26,14 +29,14 @@ func queuesFromKafka(t *trial) {
 		source.createQueue(queue)
 		source.fill(queue, queueBatches)
 		got := source.work(queue, jobs-1)
-		t.require(len(got) == jobs, "the worker of %s has received the offsets %v", queue, got)
+		t.Require(len(got) == jobs, "the worker of %s has received the offsets %v", queue, got)
 		start := source.awaitLag(queue, 0)
-		t.logf("Kafka reports the start offset %d and no lag for %s, whose %d jobs are complete", start, queue, jobs)
+		t.Logf("Kafka reports the start offset %d and no lag for %s, whose %d jobs are complete", start, queue, jobs)
 	}
 	source.transactJobs(transacted)
 	source.fill(backlog, 1)
 	start := source.awaitLag(backlog, batchRecords)
-	t.require(start < jobs, "Kafka now reports the exact start offset, so this part no longer tests an older one")
+	t.Require(start < jobs, "Kafka now reports the exact start offset, so this part no longer tests an older one")
 	target.migrate("start", "--from", source.bootstrap(), "--topics", drained+","+transacted+","+backlog)
 
 	for _, queue := range []string{drained, transacted} {
@@ -46,7 +49,7 @@ func queuesFromKafka(t *trial) {
 	repeats := fmt.Sprintf("may repeat up to %d completed jobs? of backlog-0", jobs-start)
 	target.refuses(repeats, "finish", "--topics", backlog)
 	printed := target.migrate("finish", "--topics", backlog, "--accept", "offsets")
-	t.require(matches(repeats, printed), "the output does not match %q", repeats)
+	t.Require(matches(repeats, printed), "the output does not match %q", repeats)
 	target.requireJobs(backlog, start, jobs+batchRecords)
 }
 
@@ -59,9 +62,9 @@ func (s *side) createQueue(name string) {
 			{Name: "share.auto.offset.reset", Value: new("earliest")},
 		},
 	}}}
-	resp, err := req.RequestWith(s.ctx, s.client)
-	s.must(err)
-	s.must(kerr.ErrorForCode(resp.Resources[0].ErrorCode))
+	resp, err := req.RequestWith(s.Ctx, s.client)
+	s.Must(err)
+	s.Must(kerr.ErrorForCode(resp.Resources[0].ErrorCode))
 }
 
 // transactJobs creates a queue whose log ends with the marker of a transaction, and completes its jobs.
@@ -70,11 +73,11 @@ func (s *side) transactJobs(queue string) {
 	producer := s.newClient(kgo.TransactionalID(queue))
 	defer producer.Close()
 	last := &kgo.Record{Topic: queue}
-	s.must(producer.BeginTransaction(), producer.ProduceSync(s.ctx, &kgo.Record{Topic: queue}, last).FirstErr(),
-		producer.EndTransaction(s.ctx, kgo.TryCommit))
+	s.Must(producer.BeginTransaction(), producer.ProduceSync(s.Ctx, &kgo.Record{Topic: queue}, last).FirstErr(),
+		producer.EndTransaction(s.Ctx, kgo.TryCommit))
 	s.awaitOffsets(queue, latest, []int64{last.Offset + 2})
 	s.work(queue, last.Offset)
-	s.logf("Kafka reports the start offset %d and no lag for %s", s.awaitLag(queue, 0), queue)
+	s.Logf("Kafka reports the start offset %d and no lag for %s", s.awaitLag(queue, 0), queue)
 }
 
 // work accepts the jobs of a queue up to the offset last, and returns their offsets.
@@ -82,14 +85,14 @@ func (s *side) work(queue string, last int64) (offsets []int64) {
 	client := s.newClient(kgo.ShareGroup(queue), kgo.ConsumeTopics(queue), kgo.ShareMaxRecords(batchRecords),
 		kgo.FetchMaxWait(time.Second))
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(s.ctx, waitMax)
+	ctx, cancel := context.WithTimeout(s.Ctx, waitMax)
 	defer cancel()
 	for !slices.Contains(offsets, last) {
 		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
 			offsets = append(offsets, r.Offset)
 			r.Ack(kgo.AckAccept)
 		})
-		s.must(ctx.Err(), client.FlushAcks(ctx))
+		s.Must(ctx.Err(), client.FlushAcks(ctx))
 	}
 	return offsets
 }
@@ -97,25 +100,25 @@ func (s *side) work(queue string, last int64) (offsets []int64) {
 // requireJobs fails unless a worker receives exactly the offsets in [from, to).
 func (s *side) requireJobs(queue string, from, to int64) {
 	got := s.work(queue, to-1)
-	s.require(slices.Min(got) == from && int64(len(got)) == to-from,
+	s.Require(slices.Min(got) == from && int64(len(got)) == to-from,
 		"the worker of %s has received the offsets %v, want %d to %d", queue, got, from, to-1)
-	s.logf("the worker of %s has continued with the offsets %v", queue, got)
+	s.Logf("the worker of %s has continued with the offsets %v", queue, got)
 }
 
 // awaitLag waits until a queue has the lag, and returns its start offset.
 func (s *side) awaitLag(queue string, lag int64) (start int64) {
-	s.await("the lag of "+queue, func() error {
+	s.Await("the lag of "+queue, func() error {
 		req := &kmsg.DescribeShareGroupOffsetsRequest{
 			Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: queue}},
 		}
-		resp, err := req.RequestWith(s.ctx, s.client)
+		resp, err := req.RequestWith(s.Ctx, s.client)
 		if err != nil {
 			return err
 		}
 		for _, t := range resp.Groups[0].Topics {
 			for _, p := range t.Partitions {
 				start = p.StartOffset
-				return errors.Join(kerr.ErrorForCode(p.ErrorCode), unless(p.Lag == lag, "it is %d, not %d", p.Lag, lag))
+				return errors.Join(kerr.ErrorForCode(p.ErrorCode), e2e.Unless(p.Lag == lag, "it is %d, not %d", p.Lag, lag))
 			}
 		}
 		return fmt.Errorf("the group has no partition: %+v", resp.Groups[0])
@@ -125,11 +128,11 @@ func (s *side) awaitLag(queue string, lag int64) (start int64) {
 
 // queueStart returns the start offset of a queue, or -1.
 func (s *side) queueStart(queue string) (start int64) {
-	s.await("the start of "+queue, func() error {
+	s.Await("the start of "+queue, func() error {
 		req := &kmsg.DescribeShareGroupOffsetsRequest{
 			Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: queue}},
 		}
-		resp, err := req.RequestWith(s.ctx, s.client)
+		resp, err := req.RequestWith(s.Ctx, s.client)
 		if err != nil {
 			return err
 		}
@@ -144,10 +147,10 @@ func (s *side) queueStart(queue string) (start int64) {
 }
 
 func (s *side) groupSetting(group, key string) (value string) {
-	s.await("the settings of "+group, func() error {
+	s.Await("the settings of "+group, func() error {
 		req := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{
 			{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group, ConfigNames: []string{key}}}}
-		resp, err := req.RequestWith(s.ctx, s.client)
+		resp, err := req.RequestWith(s.Ctx, s.client)
 		if err != nil {
 			return err
 		}

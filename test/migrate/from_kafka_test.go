@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"errors"
@@ -9,10 +11,11 @@ import (
 
 	"ottla/internal/protocol/batch"
 	"ottla/test/harness"
+	"ottla/test/harness/e2e"
 )
 
 func fromKafka(t *trial) {
-	t.output("test/migrate/install.sh")
+	t.CombinedOutput("test/migrate/install.sh")
 	brokers := t.launchThreeKafkas()
 	source := t.connectKafka(brokers...)
 	target := t.startOttla("target", keepAll...)
@@ -27,9 +30,9 @@ func fromKafka(t *trial) {
 	m.changeLeaders()
 	m.awaitHoles(briefTopic)
 	source.awaitCounting()
-	m.await("check to ask for the changelog", func() error {
+	m.Await("check to ask for the changelog", func() error {
 		r, err := target.query("check", "--from", source.bootstrap(), "--topics", ordersTopic)
-		return errors.Join(err, unless(matches("counts-changelog", fmt.Sprint(r.Together)), "it lists %v", r.Together))
+		return errors.Join(err, e2e.Unless(matches("counts-changelog", fmt.Sprint(r.Together)), "it lists %v", r.Together))
 	})
 
 	m.start()
@@ -40,19 +43,19 @@ func fromKafka(t *trial) {
 	m.changeSource()
 	m.awaitChanges()
 	m.killTarget(target, 2)
-	t.must(brokers[2].Stop(t.ctx))
-	t.logf("stopped a broker of the source")
+	t.Must(brokers[2].Stop(t.Ctx))
+	t.Logf("stopped a broker of the source")
 	m.killTarget(target, 10)
 	source.awaitCounting()
 	streams.Kill() // This usually leaves a transaction open, for which finish must wait.
 	m.cutOver()
 
-	t.require(sum(target.read(briefTopic, uncommitted)).holes > 0, "the copy of %s has no holes", briefTopic)
-	t.require(slices.Min(target.starts(expiringTopic)) > slices.Max(starts),
+	t.Require(sum(target.read(briefTopic, uncommitted)).holes > 0, "the copy of %s has no holes", briefTopic)
+	t.Require(slices.Min(target.starts(expiringTopic)) > slices.Max(starts),
 		"retention has not moved the start of the copy")
 	stored := seeker.deliveries()[seeker.delivered-1]
-	t.require(epoch > 0 && stored.epoch > epoch, "the leader epoch went from %d to %d during the copy", epoch, stored.epoch)
-	t.logf("the leader epoch was %d at the start; %s has stored %+v", epoch, seeker.name, stored)
+	t.Require(epoch > 0 && stored.epoch > epoch, "the leader epoch went from %d to %d during the copy", epoch, stored.epoch)
+	t.Logf("the leader epoch was %d at the start; %s has stored %+v", epoch, seeker.name, stored)
 	m.checkLateWrite()
 	m.checkClose()
 	for _, k := range brokers {
@@ -63,8 +66,8 @@ func fromKafka(t *trial) {
 	streams = target.startStreams("streams-target")
 	m.resume()
 	target.awaitResult()
-	_ = streams.Stop(t.ctx) // A JVM's exit code reports the signal.
-	t.logf("Kafka Streams has counted each of %d words once, %d of them on Kafka", target.awaitResult(), counted)
+	_ = streams.Stop(t.Ctx) // A JVM's exit code reports the signal.
+	t.Logf("Kafka Streams has counted each of %d words once, %d of them on Kafka", target.awaitResult(), counted)
 	m.checkCompaction(target)
 }
 
@@ -77,10 +80,10 @@ func (m *move) overtake(target *single) {
 	expiring := m.source.ends(expiringTopic)
 	brief := m.source.ends(briefTopic)
 	m.source.awaitOffsets(expiringTopic, earliest, expiring)
-	m.await("the removal of markers", func() (err error) {
+	m.Await("the removal of markers", func() (err error) {
 		for p, v := range m.source.read(briefTopic, uncommitted) {
 			err = errors.Join(err,
-				unless(v.records[0].offset >= brief[p], "partition %d still has %+v", p, v.records[0]))
+				e2e.Unless(v.records[0].offset >= brief[p], "partition %d still has %+v", p, v.records[0]))
 		}
 		return err
 	})
@@ -95,8 +98,8 @@ func (m *move) overtake(target *single) {
 			}
 		}
 	}
-	m.require(substitutes > 0, "the copy has replaced no marker")
-	m.logf("retention and compaction overtook the killed target, which has replaced %d lost markers", substitutes)
+	m.Require(substitutes > 0, "the copy has replaced no marker")
+	m.Logf("retention and compaction overtook the killed target, which has replaced %d lost markers", substitutes)
 }
 
 func (t *trial) launchThreeKafkas() (brokers []*harness.Kafka) {
@@ -116,27 +119,27 @@ func (m *move) changeLeaders() {
 	var set kadm.TopicsSet
 	for _, topic := range append([]string{leakTopic}, m.load.topics...) {
 		all, err := m.source.partitions(topic)
-		m.must(err)
+		m.Must(err)
 		for _, p := range all {
 			next := slices.Index(p.Replicas, p.Leader) + 1
 			replicas.Assign(topic, p.Partition, slices.Concat(p.Replicas[next:], p.Replicas[:next]))
 			set.Add(topic, p.Partition)
 		}
 	}
-	assigned, err := m.source.admin.AlterPartitionAssignments(m.ctx, replicas)
-	m.must(err, assigned.Error())
-	m.await("new leaders", func() error {
-		_, err := m.source.admin.ElectLeaders(m.ctx, kadm.ElectPreferredReplica, set)
+	assigned, err := m.source.admin.AlterPartitionAssignments(m.Ctx, replicas)
+	m.Must(err, assigned.Error())
+	m.Await("new leaders", func() error {
+		_, err := m.source.admin.ElectLeaders(m.Ctx, kadm.ElectPreferredReplica, set)
 		for topic, want := range replicas {
 			all, listErr := m.source.partitions(topic)
 			err = errors.Join(err, listErr)
 			for _, p := range all {
 				err = errors.Join(err,
-					unless(p.Leader == want[p.Partition][0], "%s-%d has its old leader", topic, p.Partition))
+					e2e.Unless(p.Leader == want[p.Partition][0], "%s-%d has its old leader", topic, p.Partition))
 			}
 		}
 		return err
 	})
 	m.load.awaitRounds(2)
-	m.logf("changed the leaders of the source")
+	m.Logf("changed the leaders of the source")
 }

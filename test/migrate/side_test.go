@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"errors"
@@ -14,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"ottla/internal/protocol/batch"
+	"ottla/test/harness/e2e"
 )
 
 // side is a source or a target, as its clients see it.
@@ -36,7 +39,7 @@ func (t *trial) connect(brokers ...string) *side {
 	s := &side{trial: t, brokers: brokers, replicas: -1}
 	s.client = s.newClient(kgo.MaxVersions(versions), kgo.MetadataMinAge(10*time.Millisecond))
 	s.admin = kadm.NewClient(s.client)
-	t.cleanup(s.client.Close)
+	t.Cleanup(s.client.Close)
 	return s
 }
 
@@ -46,7 +49,7 @@ func (s *side) newClient(opts ...kgo.Opt) *kgo.Client {
 		kgo.MetadataMinAge(pollInterval), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 	}
 	client, err := kgo.NewClient(append(common, opts...)...)
-	s.must(err)
+	s.Must(err)
 	return client
 }
 
@@ -59,8 +62,8 @@ func (s *side) create(topic string, partitions int32, settings ...string) {
 		key, value, _ := strings.Cut(setting, "=")
 		configs[key] = &value
 	}
-	s.await("the creation of "+topic, func() error { // Brokers may be joining, or deleting a topic of this name.
-		_, err := s.admin.CreateTopic(s.ctx, partitions, s.replicas, configs, topic)
+	s.Await("the creation of "+topic, func() error { // Brokers may be joining, or deleting a topic of this name.
+		_, err := s.admin.CreateTopic(s.Ctx, partitions, s.replicas, configs, topic)
 		return err
 	})
 	s.ends(topic)
@@ -69,19 +72,19 @@ func (s *side) create(topic string, partitions int32, settings ...string) {
 // partitions returns the current metadata of a topic's partitions, in order.
 func (s *side) partitions(topic string) ([]kmsg.MetadataResponseTopicPartition, error) {
 	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
-	resp, err := req.RequestWith(s.ctx, s.client)
+	resp, err := req.RequestWith(s.Ctx, s.client)
 	if err != nil {
 		return nil, err
 	}
 	byIndex := func(a, b kmsg.MetadataResponseTopicPartition) int { return int(a.Partition - b.Partition) }
 	all := slices.SortedFunc(slices.Values(resp.Topics[0].Partitions), byIndex)
 	return all, errors.Join(kerr.ErrorForCode(resp.Topics[0].ErrorCode),
-		unless(len(all) > 0, "%s has no partitions", topic))
+		e2e.Unless(len(all) > 0, "%s has no partitions", topic))
 }
 
 // offsets returns the result of ListOffsets for each partition of a topic.
 func (s *side) offsets(topic string, timestamp int64) (offsets []int64) {
-	s.await("the offsets of "+topic, func() error {
+	s.Await("the offsets of "+topic, func() error {
 		all, err := s.partitions(topic)
 		offsets = make([]int64, len(all))
 		for p := 0; p < len(all) && err == nil; p++ {
@@ -102,7 +105,7 @@ func (s *side) offset(topic string, p kmsg.MetadataResponseTopicPartition, times
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
 		{Partition: p.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp}}}}
-	resp, err := req.RequestWith(s.ctx, s.client.Broker(int(p.Leader)))
+	resp, err := req.RequestWith(s.Ctx, s.client.Broker(int(p.Leader)))
 	if err != nil {
 		return 0, err
 	}
@@ -111,8 +114,8 @@ func (s *side) offset(topic string, p kmsg.MetadataResponseTopicPartition, times
 }
 
 func (s *side) setting(topic, key string) (value string) {
-	s.await("the settings of "+topic, func() error {
-		described, err := s.admin.DescribeTopicConfigs(s.ctx, topic)
+	s.Await("the settings of "+topic, func() error {
+		described, err := s.admin.DescribeTopicConfigs(s.Ctx, topic)
 		if err != nil {
 			return err
 		}
@@ -127,8 +130,8 @@ func (s *side) setting(topic, key string) (value string) {
 }
 
 func (s *side) newProducerID() (id int64) {
-	s.await("a producer id", func() error {
-		resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(s.ctx, s.client)
+	s.Await("a producer id", func() error {
+		resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(s.Ctx, s.client)
 		if err != nil {
 			return err
 		}
@@ -158,14 +161,14 @@ func (t *trial) newBatch(producerID int64) []byte {
 		})
 	}
 	b, err := batch.Build(nil, h, batch.CodecNone, records)
-	t.must(err)
+	t.Must(err)
 	return b
 }
 
 // tryProduce sends a batch once, and returns its offset.
 func (s *side) tryProduce(topic string, partition int32, records []byte) (int64, error) {
 	all, err := s.partitions(topic)
-	if err := errors.Join(err, unless(int(partition) < len(all), "%s has %d partitions", topic, len(all))); err != nil {
+	if err := errors.Join(err, e2e.Unless(int(partition) < len(all), "%s has %d partitions", topic, len(all))); err != nil {
 		return 0, err
 	}
 	req := &kmsg.ProduceRequest{
@@ -174,7 +177,7 @@ func (s *side) tryProduce(topic string, partition int32, records []byte) (int64,
 		Topics: []kmsg.ProduceRequestTopic{{Topic: topic,
 			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: records}}}},
 	}
-	resp, err := req.RequestWith(s.ctx, s.client.Broker(int(all[partition].Leader)))
+	resp, err := req.RequestWith(s.Ctx, s.client.Broker(int(all[partition].Leader)))
 	if err != nil {
 		return 0, err
 	}
@@ -183,7 +186,7 @@ func (s *side) tryProduce(topic string, partition int32, records []byte) (int64,
 }
 
 func (s *side) produce(topic string, partition int32, records []byte) (offset int64) {
-	s.await("a write to "+topic, func() (err error) {
+	s.Await("a write to "+topic, func() (err error) {
 		offset, err = s.tryProduce(topic, partition, records)
 		return err
 	})
@@ -200,7 +203,7 @@ func (s *side) fill(topic string, batches int) {
 // rejectsWrites returns nil if a write fails with an error that clients do not retry.
 func (s *side) rejectsWrites(topic string) error {
 	rejected := false
-	s.await("the result of a write to "+topic, func() error {
+	s.Await("the result of a write to "+topic, func() error {
 		_, err := s.tryProduce(topic, 0, s.newBatch(batch.NoProducerID))
 		if code, ok := errors.AsType[*kerr.Error](err); ok && !code.Retriable {
 			rejected = true
@@ -208,5 +211,5 @@ func (s *side) rejectsWrites(topic string) error {
 		}
 		return err
 	})
-	return unless(rejected, "%s has accepted a write", topic)
+	return e2e.Unless(rejected, "%s has accepted a write", topic)
 }

@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"bytes"
@@ -14,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"ottla/test/harness"
+	"ottla/test/harness/e2e"
 )
 
 const (
@@ -28,7 +31,7 @@ var withACLs = []string{
 
 func fromSecuredKafka(t *trial) {
 	var address string
-	t.must(harness.FreeAddresses(&address))
+	t.Must(harness.FreeAddresses(&address))
 	k := t.launchKafka("kafka", harness.KafkaOptions{
 		Version:   "3.9.1",
 		Listeners: []string{"SASL_PLAINTEXT://" + address},
@@ -38,8 +41,8 @@ func fromSecuredKafka(t *trial) {
 	})
 	source := t.connectKafka(k)
 	target := t.startOttla("target", slices.Concat(keepAll, withACLs)...)
-	config := t.file("source.properties")
-	t.must(os.WriteFile(config, fmt.Appendf(nil, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n"+
+	config := t.File("source.properties")
+	t.Must(os.WriteFile(config, fmt.Appendf(nil, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n"+
 		"sasl.jaas.config=%s username=%q password=%q;\n", scramModule, user, password), 0o600))
 	from := []string{"--from", address, "--from-config", config}
 	start := append([]string{"start", "--topics", allTopics}, from...)
@@ -57,19 +60,19 @@ func fromSecuredKafka(t *trial) {
 	source.allow(read)
 	m.start(from...)
 	m.killTarget(target, 2)
-	t.require(len(target.filesWithPassword()) > 0, "the search does not find the stored password")
+	t.Require(len(target.filesWithPassword()) > 0, "the search does not find the stored password")
 
-	_, err := source.admin.DeleteACLs(t.ctx, read)
-	t.must(err)
+	_, err := source.admin.DeleteACLs(t.Ctx, read)
+	t.Must(err)
 	target.awaitProblem(ordersTopic, "needs .*READ")
 	source.allow(read)
 	m.awaitCopy()
 
 	m.cutOver()
-	t.require(len(target.filesWithPassword()) == 0, "the password remains in %v", target.filesWithPassword())
-	t.must(target.hasACLs(onTopics("shop", kadm.OpWrite)))
-	t.require(target.quotas() == source.quotas(), "the quotas are %s, not %s", target.quotas(), source.quotas())
-	t.logf("the target has the ACL and the quota %s, and no longer the password", target.quotas())
+	t.Require(len(target.filesWithPassword()) == 0, "the password remains in %v", target.filesWithPassword())
+	t.Must(target.hasACLs(onTopics("shop", kadm.OpWrite)))
+	t.Require(target.quotas() == source.quotas(), "the quotas are %s, not %s", target.quotas(), source.quotas())
+	t.Logf("the target has the ACL and the quota %s, and no longer the password", target.quotas())
 	m.resume()
 	m.checkCloseByACL(address, config)
 	badSource{t, k, source, target}.truncatedLogs()
@@ -81,18 +84,18 @@ func (m *move) checkCloseByACL(address, config string) {
 	m.source.allow(onTopics(user, kadm.OpWrite))
 	m.source.allow(grant(user, kadm.OpAlter).Clusters())
 	write := func() error {
-		cmd := exec.CommandContext(m.ctx, m.binary, "produce", leakTopic, "-b", address, "--config", config)
+		cmd := exec.CommandContext(m.Ctx, m.Binary, "produce", leakTopic, "-b", address, "--config", config)
 		cmd.Stdin = strings.NewReader("late\n")
 		out, err := cmd.CombinedOutput()
-		return unless(err == nil, "%v: %s", err, out)
+		return e2e.Unless(err == nil, "%v: %s", err, out)
 	}
-	m.must(write())
+	m.Must(write())
 	m.runCloseCommands("--command-config " + config)
-	m.await("the source to close", func() error {
+	m.Await("the source to close", func() error {
 		err := write()
-		return unless(matches("authoriz|permission", fmt.Sprint(err)), "the result of a write is: %v", err)
+		return e2e.Unless(matches("authoriz|permission", fmt.Sprint(err)), "the result of a write is: %v", err)
 	})
-	m.logf("the printed command has closed the source for writes")
+	m.Logf("the printed command has closed the source for writes")
 }
 
 const scramModule = "org.apache.kafka.common.security.scram.ScramLoginModule required"
@@ -107,37 +110,37 @@ func onTopics(name string, operations ...kadm.ACLOperation) *kadm.ACLBuilder {
 }
 
 func (s *side) allow(acls *kadm.ACLBuilder) {
-	_, err := s.admin.CreateACLs(s.ctx, acls)
-	s.must(err)
-	s.await("new ACLs", func() error { return s.hasACLs(acls) })
+	_, err := s.admin.CreateACLs(s.Ctx, acls)
+	s.Must(err)
+	s.Await("new ACLs", func() error { return s.hasACLs(acls) })
 }
 
 func (s *side) hasACLs(acls *kadm.ACLBuilder) error {
-	results, err := s.admin.DescribeACLs(s.ctx, acls)
+	results, err := s.admin.DescribeACLs(s.Ctx, acls)
 	for _, r := range results {
-		err = errors.Join(err, r.Err, unless(len(r.Described) == 1, "%d ACLs allow %v", len(r.Described), r.Operation))
+		err = errors.Join(err, r.Err, e2e.Unless(len(r.Described) == 1, "%d ACLs allow %v", len(r.Described), r.Operation))
 	}
-	return errors.Join(err, unless(len(results) > 0, "no ACL was described"))
+	return errors.Join(err, e2e.Unless(len(results) > 0, "no ACL was described"))
 }
 
 func (s *side) setQuota(name string) {
-	results, err := s.admin.AlterClientQuotas(s.ctx, []kadm.AlterClientQuotaEntry{{
+	results, err := s.admin.AlterClientQuotas(s.Ctx, []kadm.AlterClientQuotaEntry{{
 		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: &name}},
 		Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 500_000}}}})
-	s.must(err)
-	s.must(results[0].Err)
+	s.Must(err)
+	s.Must(results[0].Err)
 }
 
 func (s *side) quotas() string {
-	all, err := s.admin.DescribeClientQuotas(s.ctx, false, nil)
-	s.must(err, unless(len(all) > 0, "%s has no quotas", s.bootstrap()))
+	all, err := s.admin.DescribeClientQuotas(s.Ctx, false, nil)
+	s.Must(err, e2e.Unless(len(all) > 0, "%s has no quotas", s.bootstrap()))
 	return fmt.Sprint(all)
 }
 
 // filesWithPassword searches the broker's data directory and its log.
 func (s *single) filesWithPassword() (paths []string) {
 	for _, root := range []string{s.broker.Data, s.broker.Log} {
-		s.must(filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		s.Must(filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 			var content []byte
 			if err == nil && !entry.IsDir() {
 				content, err = os.ReadFile(path)

@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"errors"
@@ -36,7 +38,7 @@ func (i isolation) String() string { return []string{"read_uncommitted", "read_c
 
 // read returns the content of each partition of a topic.
 func (s *side) read(topic string, level isolation) (views []view) {
-	s.await("the records of "+topic, func() error {
+	s.Await("the records of "+topic, func() error {
 		all, err := s.partitions(topic)
 		views = make([]view, len(all))
 		for p := 0; p < len(all) && err == nil; p++ {
@@ -66,7 +68,7 @@ func (s *side) readPartition(topic string, p kmsg.MetadataResponseTopicPartition
 		part.PartitionMaxBytes = fetchBytes
 		req.IsolationLevel = int8(level)
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
-		resp, err := req.RequestWith(s.ctx, s.client.Broker(int(p.Leader)))
+		resp, err := req.RequestWith(s.Ctx, s.client.Broker(int(p.Leader)))
 		if err != nil || len(resp.Topics) != 1 {
 			return v, errors.Join(err, fmt.Errorf("failed to fetch partition %d", p.Partition))
 		}

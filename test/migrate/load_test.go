@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"fmt"
@@ -9,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/base/timing"
+	"ottla/test/harness/e2e"
 )
 
 // The topics of the load.
@@ -47,7 +50,7 @@ func (s *side) newTransactor(id string, codec kgo.CompressionCodec) *transactor 
 
 // begin starts a transaction, and writes to each partition of the topics. Some records are tombstones.
 func (p *transactor) begin(commit bool, topics ...string) {
-	p.must(p.producer.BeginTransaction())
+	p.Must(p.producer.BeginTransaction())
 	p.open = true
 	p.commit = commit
 	header := kgo.RecordHeader{Key: "outcome", Value: []byte(abortedHeader)}
@@ -69,12 +72,12 @@ func (p *transactor) begin(commit bool, topics ...string) {
 			records = append(records, r)
 		}
 	}
-	p.must(p.producer.ProduceSync(p.ctx, records...).FirstErr())
+	p.Must(p.producer.ProduceSync(p.Ctx, records...).FirstErr())
 }
 
 func (p *transactor) end() {
 	if p.open {
-		p.must(p.producer.EndTransaction(p.ctx, kgo.TransactionEndTry(p.commit)))
+		p.Must(p.producer.EndTransaction(p.Ctx, kgo.TransactionEndTry(p.commit)))
 		p.open = false
 	}
 }
@@ -105,7 +108,7 @@ func (s *side) startLoad(topics ...string) *load {
 			for p := range int32(partitions) {
 				s.produce(leakTopic, p, s.newBatch(s.newProducerID()))
 			}
-			timing.Sleep(s.ctx, roundInterval)
+			timing.Sleep(s.Ctx, roundInterval)
 		}
 		for _, p := range producers {
 			p.end()
@@ -117,8 +120,8 @@ func (s *side) startLoad(topics ...string) *load {
 // awaitRounds waits for n more transactions.
 func (l *load) awaitRounds(n int64) {
 	goal := l.rounds.Load() + n
-	l.await("the load", func() error {
-		return unless(l.rounds.Load() >= goal, "round %d of %d", l.rounds.Load(), goal)
+	l.Await("the load", func() error {
+		return e2e.Unless(l.rounds.Load() >= goal, "round %d of %d", l.rounds.Load(), goal)
 	})
 }
 
@@ -126,9 +129,9 @@ func (l *load) awaitRounds(n int64) {
 func (l *load) stop() {
 	l.stopping.Store(true)
 	<-l.done
-	l.must()
+	l.Must()
 	for _, topic := range l.topics {
-		l.await("the markers in "+topic, func() error {
+		l.Await("the markers in "+topic, func() error {
 			for p, v := range l.read(topic, uncommitted) {
 				if v.stable != v.end {
 					return fmt.Errorf("partition %d has an open transaction at %d", p, v.stable)

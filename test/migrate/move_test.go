@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"fmt"
@@ -11,6 +13,7 @@ import (
 
 	"ottla/internal/base/timing"
 	"ottla/internal/protocol/migrate"
+	"ottla/test/harness/e2e"
 )
 
 // move has the steps that all parts share.
@@ -39,8 +42,8 @@ func newMove(source, target *side, more ...string) *move {
 }
 
 func (m *move) awaitHoles(topic string) {
-	m.await("the compaction of "+topic, func() error {
-		return unless(sum(m.source.read(topic, uncommitted)).holes > 0, "the logs have no holes")
+	m.Await("the compaction of "+topic, func() error {
+		return e2e.Unless(sum(m.source.read(topic, uncommitted)).holes > 0, "the logs have no holes")
 	})
 }
 
@@ -50,8 +53,8 @@ func (m *move) moveStart() {
 	for p, start := range m.source.starts(leakTopic) {
 		offsets.AddOffset(leakTopic, int32(p), start+batchRecords+1, -1)
 	}
-	deleted, err := m.source.admin.DeleteRecords(m.ctx, offsets)
-	m.must(err, deleted.Error())
+	deleted, err := m.source.admin.DeleteRecords(m.Ctx, offsets)
+	m.Must(err, deleted.Error())
 }
 
 // start starts the copy. The flags replace the source's address.
@@ -61,7 +64,7 @@ func (m *move) start(from ...string) {
 	}
 	m.target.migrate(append([]string{"check", "--topics", allTopics}, from...)...)
 	m.target.migrate(append([]string{"start", "--topics", allTopics}, from...)...)
-	m.must(m.target.rejectsWrites(leakTopic))
+	m.Must(m.target.rejectsWrites(leakTopic))
 }
 
 func (m *move) awaitCopy() {
@@ -76,12 +79,12 @@ func (m *move) killTarget(target *single, rounds int64) {
 	target.kill()
 	m.load.awaitRounds(rounds)
 	target.start()
-	timing.Sleep(m.ctx, rand.N(roundInterval))
+	timing.Sleep(m.Ctx, rand.N(roundInterval))
 	target.kill()
 	target.start()
 	after := target.ends(ordersTopic)
-	m.require(reached(after, before), "the copy ended at %v before the kill, and at %v after it", before, after)
-	m.logf("killed the target twice, with %s at %v", ordersTopic, before)
+	m.Require(reached(after, before), "the copy ended at %v before the kill, and at %v after it", before, after)
+	m.Logf("killed the target twice, with %s at %v", ordersTopic, before)
 }
 
 const changedKey, changedValue = "retention.ms", "987654321"
@@ -89,25 +92,25 @@ const changedKey, changedValue = "retention.ms", "987654321"
 // changeSource moves a log start, adds a partition and changes a setting.
 func (m *move) changeSource() {
 	m.moveStart()
-	added, err := m.source.admin.CreatePartitions(m.ctx, 1, leakTopic)
-	m.must(err, added.Error())
+	added, err := m.source.admin.CreatePartitions(m.Ctx, 1, leakTopic)
+	m.Must(err, added.Error())
 	m.source.produce(leakTopic, partitions, m.newBatch(m.source.newProducerID()))
 	change := []kadm.AlterConfig{{Name: changedKey, Value: new(changedValue)}}
-	altered, err := m.source.admin.AlterTopicConfigs(m.ctx, change, leakTopic)
-	m.must(err)
-	m.must(altered[0].Err)
+	altered, err := m.source.admin.AlterTopicConfigs(m.Ctx, change, leakTopic)
+	m.Must(err)
+	m.Must(altered[0].Err)
 }
 
 // awaitChanges waits until the target has followed changeSource.
 func (m *move) awaitChanges() {
-	m.await("the new setting and partition", func() error {
+	m.Await("the new setting and partition", func() error {
 		got := m.target.setting(leakTopic, changedKey)
 		ends := m.target.ends(leakTopic)
-		return unless(got == changedValue && len(ends) == partitions+1, "%s is %s, and the ends are %v",
+		return e2e.Unless(got == changedValue && len(ends) == partitions+1, "%s is %s, and the ends are %v",
 			changedKey, got, ends)
 	})
 	m.target.awaitOffsets(leakTopic, earliest, m.source.starts(leakTopic))
-	m.logf("the target has followed a log start, a new partition and a setting")
+	m.Logf("the target has followed a log start, a new partition and a setting")
 }
 
 // cutOver stops the clients of the source, finishes the copy, and compares both sides.
@@ -123,10 +126,10 @@ func (m *move) cutOver() {
 
 	printed := m.finish()
 	again, err := m.target.query("finish", "--topics", allTopics)
-	m.must(err)
+	m.Must(err)
 	for _, topic := range again.Topics {
 		accepted := m.overtaken && topic.Name == briefTopic
-		m.require(topic.State == migrate.Finished && topic.Forced == accepted,
+		m.Require(topic.State == migrate.Finished && topic.Forced == accepted,
 			"the result of a second finish is %+v", topic)
 	}
 	for line := range strings.Lines(printed) {
@@ -137,8 +140,8 @@ func (m *move) cutOver() {
 	}
 
 	retried := m.target.produce(leakTopic, 0, last)
-	m.require(retried == offset, "the batch at offset %d was retried, and got offset %d", offset, retried)
-	m.logf("a batch that is retried on the target is a duplicate of offset %d", offset)
+	m.Require(retried == offset, "the batch at offset %d was retried, and got offset %d", offset, retried)
+	m.Logf("a batch that is retried on the target is a duplicate of offset %d", offset)
 	compare(m.source, m.target, m.topics()...)
 	m.checkCoverage()
 }
@@ -153,27 +156,27 @@ func (m *move) finish() string {
 	const difference = `\[records\] ` + briefTopic + ": the copy may have missed tombstones"
 	m.target.refuses("ottla: "+difference, args...)
 	printed := m.target.migrate(append(args, "--accept", "records")...)
-	m.require(matches(`Accepted differences:\n +`+difference+`.*\n\n`, printed),
+	m.Require(matches(`Accepted differences:\n +`+difference+`.*\n\n`, printed),
 		"finish has accepted other differences")
 	return printed
 }
 
 // topics returns the topics of the source that must have moved.
 func (m *move) topics() []string {
-	all, err := m.source.admin.ListTopics(m.ctx)
-	m.must(err)
+	all, err := m.source.admin.ListTopics(m.Ctx)
+	m.Must(err)
 	names := slices.DeleteFunc(all.Names(), func(name string) bool { return !matches("^"+allTopics, name) })
-	m.require(len(names) > len(m.load.topics), "the source lists only %v", names)
+	m.Require(len(names) > len(m.load.topics), "the source lists only %v", names)
 	return names
 }
 
 // checkCoverage fails if the copy lacks a case that the load is meant to produce.
 func (m *move) checkCoverage() {
-	m.require(sum(m.target.read(stateTopic, uncommitted)).holes > 0, "the copy has no holes")
-	m.require(sum(m.target.read(ordersTopic, uncommitted)).aborted > 0, "the copy has no aborted records")
+	m.Require(sum(m.target.read(stateTopic, uncommitted)).holes > 0, "the copy has no holes")
+	m.Require(sum(m.target.read(ordersTopic, uncommitted)).aborted > 0, "the copy has no aborted records")
 	from := m.source.starts(leakTopic)
 	to := m.target.starts(leakTopic)
-	m.require(slices.Min(to[:partitions]) > 0 && slices.Equal(from, to), "%s starts at %v, and its copy at %v",
+	m.Require(slices.Min(to[:partitions]) > 0 && slices.Equal(from, to), "%s starts at %v, and its copy at %v",
 		leakTopic, from, to)
 }
 
@@ -194,13 +197,13 @@ func (m *move) resume() {
 		before := c.delivered
 		c.leave()
 		c.awaitEnd(m.target)
-		m.logf("%s has read each record once: %d before the move, %d after it", c.name, before, c.delivered-before)
+		m.Logf("%s has read each record once: %d before the move, %d after it", c.name, before, c.delivered-before)
 	}
 	// The batch of a producer whose id collides with a copied one would be dropped as a duplicate.
 	added := len(sum(m.target.read(leakTopic, uncommitted)).producers) - len(copied.producers)
-	m.require(int64(added) == l.rounds.Load()*partitions, "%d rounds have added %d producers", l.rounds.Load(), added)
+	m.Require(int64(added) == l.rounds.Load()*partitions, "%d rounds have added %d producers", l.rounds.Load(), added)
 	for _, topic := range l.topics {
-		m.require(sum(m.target.read(topic, committed)).aborted == 0,
+		m.Require(sum(m.target.read(topic, committed)).aborted == 0,
 			"new transactions made aborted records of %s visible", topic)
 	}
 }
@@ -213,24 +216,24 @@ func (m *move) checkLateWrite() {
 	m.target.awaitStatus(leakTopic, written(0))
 	m.source.fill(leakTopic, 1)
 	status := m.target.awaitStatus(leakTopic, written(batchRecords))
-	m.require(strings.Contains(fmt.Sprint(status.Warnings), leakTopic), "the warnings are %q", status.Warnings)
-	m.logf("status warns: %s", strings.Join(status.Warnings, " "))
+	m.Require(strings.Contains(fmt.Sprint(status.Warnings), leakTopic), "the warnings are %q", status.Warnings)
+	m.Logf("status warns: %s", strings.Join(status.Warnings, " "))
 }
 
 // runCloseCommands runs the commands that finish has printed, with more flags.
 func (m *move) runCloseCommands(flags string) {
-	m.require(len(m.closeSource) > 0, "finish has printed no command that closes the source")
-	m.output("bash", "-ec", `ottla() { "$0" "$@" `+flags+"; }\n"+strings.Join(m.closeSource, "\n"), m.binary)
+	m.Require(len(m.closeSource) > 0, "finish has printed no command that closes the source")
+	m.CombinedOutput("bash", "-ec", `ottla() { "$0" "$@" `+flags+"; }\n"+strings.Join(m.closeSource, "\n"), m.Binary)
 }
 
 // checkClose closes the source, which must then reject writes, and still serve reads.
 func (m *move) checkClose() {
 	m.runCloseCommands("")
 	for _, topic := range m.topics() {
-		m.await("the source to close", func() error { return m.source.rejectsWrites(topic) })
+		m.Await("the source to close", func() error { return m.source.rejectsWrites(topic) })
 	}
-	m.require(sum(m.source.read(ordersTopic, committed)).records > 0, "the closed source has no records")
-	m.logf("the printed commands have closed the source for writes")
+	m.Require(sum(m.source.read(ordersTopic, committed)).records > 0, "the closed source has no records")
+	m.Logf("the printed commands have closed the source for writes")
 }
 
 // checkCompaction restarts the target with its cleaner, which must compact the copied logs and keep their state.
@@ -239,9 +242,9 @@ func (m *move) checkCompaction(target *single) {
 	target.stopAndCheck()
 	target.broker.Settings = slices.Concat(fewShards, cleanSoon)
 	target.start()
-	m.await("compaction on the target", func() error {
+	m.Await("compaction on the target", func() error {
 		for p, v := range target.read(stateTopic, committed) {
-			m.require(maps.Equal(latestValues(v), latestValues(before[p])),
+			m.Require(maps.Equal(latestValues(v), latestValues(before[p])),
 				"compaction has changed the state of partition %d", p)
 			if len(v.records) >= len(before[p].records) {
 				return fmt.Errorf("partition %d still has %d records", p, len(v.records))
@@ -249,6 +252,6 @@ func (m *move) checkCompaction(target *single) {
 		}
 		return nil
 	})
-	m.logf("the target has compacted %s", stateTopic)
+	m.Logf("the target has compacted %s", stateTopic)
 	target.stopAndCheck()
 }

@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"fmt"
@@ -12,6 +14,7 @@ import (
 
 	"ottla/internal/protocol/migrate"
 	"ottla/test/harness"
+	"ottla/test/harness/e2e"
 )
 
 // The topics that are deleted by mistake.
@@ -53,12 +56,12 @@ func restoreTopics(brokers int) func(*trial) {
 		access := r.makeMistakes()
 		r.bringBack()
 		r.verify()
-		t.require(live.access() == access, "the access was\n%s\nand is\n%s", access, live.access())
+		t.Require(live.access() == access, "the access was\n%s\nand is\n%s", access, live.access())
 		r.load.stop()
 		c.awaitEnd(live.side)
 		c.leave()
-		t.require(live.committed(reader, ordersTopic) > 0, "the group has lost its offset for %s", ordersTopic)
-		t.logf("%s has read each of the %d records of %s once, without leaving its group", reader, c.delivered, ordersTopic)
+		t.Require(live.committed(reader, ordersTopic) > 0, "the group has lost its offset for %s", ordersTopic)
+		t.Logf("%s has read each of the %d records of %s once, without leaving its group", reader, c.delivered, ordersTopic)
 	}
 }
 
@@ -77,7 +80,7 @@ func (r *restore) fill() {
 	offsets := kadm.OffsetsList{
 		{Topic: lostTopic, At: readerOffset}, {Topic: recreatedTopic, At: readerOffset}, {Topic: ordersTopic},
 	}
-	r.await("the commit", func() error { return live.admin.CommitAllOffsets(r.ctx, reader, offsets.Offsets()) })
+	r.Await("the commit", func() error { return live.admin.CommitAllOffsets(r.Ctx, reader, offsets.Offsets()) })
 	live.ottla("user add eve")
 	live.ottla("acl add --user eve --operation read --topic " + lostTopic)
 	live.ottla("quota set --user eve consumer_byte_rate=1000")
@@ -89,48 +92,48 @@ func (r *restore) fill() {
 }
 
 func (r *restore) backUp() {
-	backup := r.file("backup")
-	r.snapshot = &harness.Cluster{Binary: r.binary, Dir: r.file("copy")}
+	backup := r.File("backup")
+	r.snapshot = &harness.Cluster{Binary: r.Binary, Dir: r.File("copy")}
 	if r.live.isCluster() {
-		r.snapshot.Store = r.file("copy-store")
-		r.output(r.binary, "cluster", "export", backup, "--store", r.live.cluster.Store)
-		r.output(r.binary, "cluster", "import", backup, "--store", r.snapshot.Store)
+		r.snapshot.Store = r.File("copy-store")
+		r.CombinedOutput(r.Binary, "cluster", "export", backup, "--store", r.live.cluster.Store)
+		r.CombinedOutput(r.Binary, "cluster", "import", backup, "--store", r.snapshot.Store)
 		return
 	}
 	b := r.live.cluster.Brokers[0]
-	r.must(b.Stop(r.ctx))
-	r.output("mkdir", "-p", filepath.Join(r.snapshot.Dir, "local"))
-	r.output("cp", "-a", b.Data, filepath.Join(r.snapshot.Dir, "local", "broker1"))
+	r.Must(b.Stop(r.Ctx))
+	r.CombinedOutput("mkdir", "-p", filepath.Join(r.snapshot.Dir, "local"))
+	r.CombinedOutput("cp", "-a", b.Data, filepath.Join(r.snapshot.Dir, "local", "broker1"))
 	r.live.restart()
 }
 
 // refuseCopiedStore starts a broker on a plain copy of the running cluster's store, and one on a link to that store.
 func (r *restore) refuseCopiedStore() {
-	store, copied, link := r.live.cluster.Store, r.file("plain-copy"), r.file("link")
-	r.await("a copy of the store", func() error { // A file may vanish during the copy.
-		return exec.CommandContext(r.ctx, "cp", "-aT", store, copied).Run()
+	store, copied, link := r.live.cluster.Store, r.File("plain-copy"), r.File("link")
+	r.Await("a copy of the store", func() error { // A file may vanish during the copy.
+		return exec.CommandContext(r.Ctx, "cp", "-aT", store, copied).Run()
 	})
-	_, err := harness.Start(r.ctx, harness.Options{
-		Binary: r.binary,
+	_, err := harness.Start(r.Ctx, harness.Options{
+		Binary: r.Binary,
 		Store:  copied,
 		Data:   copied + "-local",
 		Log:    copied + ".log",
 	})
-	r.require(matches("seems to be a copy", fmt.Sprint(err)),
+	r.Require(matches("seems to be a copy", fmt.Sprint(err)),
 		"a broker on a copy of the store must not start, but got: %v", err)
 
-	r.output("ln", "-s", store, link)
+	r.CombinedOutput("ln", "-s", store, link)
 	o := r.live.cluster.Brokers[0].Options
 	o.Store = link
 	o.Data = link + "-local"
 	o.Log = link + ".log"
 	o.Address = ""
 	o.HTTP = ""
-	b, err := harness.Start(r.ctx, o)
-	r.must(err)
-	r.cleanup(b.Kill)
-	r.must(b.Stop(r.ctx))
-	r.logf("a broker refuses a plain copy of the running store, and accepts another path to the store itself")
+	b, err := harness.Start(r.Ctx, o)
+	r.Must(err)
+	r.Cleanup(b.Kill)
+	r.Must(b.Stop(r.Ctx))
+	r.Logf("a broker refuses a plain copy of the running store, and accepts another path to the store itself")
 }
 
 // makeMistakes revokes access and deletes the topics. It returns the access that must remain.
@@ -139,15 +142,15 @@ func (r *restore) makeMistakes() string {
 	live.ottla("user remove eve")
 	live.ottla("acl remove --execute --user eve --operation read --topic " + lostTopic)
 	live.ottla("quota delete --user eve")
-	deleted, err := live.admin.DeleteTopics(r.ctx, lostTopic, lostState, recreatedTopic)
-	r.must(err, deleted.Error())
+	deleted, err := live.admin.DeleteTopics(r.Ctx, lostTopic, lostState, recreatedTopic)
+	r.Must(err, deleted.Error())
 	live.create(recreatedTopic, 1)
 	live.fill(recreatedTopic, 1)
 	r.before[recreatedTopic] = live.read(recreatedTopic, committed)
 	var access string
-	r.await("the revocations", func() error {
+	r.Await("the revocations", func() error {
 		access = live.access()
-		return unless(!strings.Contains(access, "eve"), "the access is\n%s", access)
+		return e2e.Unless(!strings.Contains(access, "eve"), "the access is\n%s", access)
 	})
 	return access
 }
@@ -165,7 +168,7 @@ func (r *restore) bringBack() {
 	live.refuses("--as recreated-restored", "start", "--topics", recreatedTopic, "--from", from)
 	live.migrate("start", "--topics", recreatedTopic, "--from", from, "--as", renamedTopic)
 	printed := live.migrate("start", "--topics", "lost.*", "--from", from)
-	r.require(matches(lostTopic+": with retention.ms=1,", printed) && !matches("does not hold", printed),
+	r.Require(matches(lostTopic+": with retention.ms=1,", printed) && !matches("does not hold", printed),
 		"the warnings are wrong")
 	if live.isCluster() {
 		for i := range live.cluster.Brokers {
@@ -180,18 +183,18 @@ func (r *restore) verify() {
 	live := r.live
 	for topic, want := range r.before {
 		got := live.read(topic, committed)
-		r.require(sum(want).records > 0 && reflect.DeepEqual(got, want), "%s has %+v, want %+v", topic, got, want)
+		r.Require(sum(want).records > 0 && reflect.DeepEqual(got, want), "%s has %+v, want %+v", topic, got, want)
 	}
 	for topic, want := range map[string]int64{lostTopic: readerOffset, renamedTopic: readerOffset, recreatedTopic: -1} {
 		got := live.committed(reader, topic)
-		r.require(got == want, "the group is at offset %d of %s, want %d", got, topic, want)
+		r.Require(got == want, "the group is at offset %d of %s, want %d", got, topic, want)
 	}
 	got := live.produce(lostTopic, 0, r.retried)
-	r.require(got == r.retryAt, "the batch at offset %d was retried, and got offset %d", r.retryAt, got)
+	r.Require(got == r.retryAt, "the batch at offset %d was retried, and got offset %d", r.retryAt, got)
 	retention := live.setting(renamedTopic, "retention.ms")
-	r.require(retention == "-1", "the topic has retention.ms=%s, and not the default of its cluster", retention)
+	r.Require(retention == "-1", "the topic has retention.ms=%s, and not the default of its cluster", retention)
 	live.awaitStatus(lostTopic, func(t migrate.Topic) bool {
 		return t.Backup && t.State == migrate.Finished && !t.Forced
 	})
-	r.logf("the topics are back with their records, offsets and producers, and %s is unchanged", recreatedTopic)
+	r.Logf("the topics are back with their records, offsets and producers, and %s is unchanged", recreatedTopic)
 }

@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"bufio"
@@ -18,6 +20,7 @@ import (
 	"ottla/internal/base/timing"
 	"ottla/internal/protocol/migrate"
 	"ottla/test/harness"
+	"ottla/test/harness/e2e"
 )
 
 const (
@@ -32,35 +35,35 @@ const (
 func measureCost(n int) func(*trial) {
 	return func(t *trial) {
 		var own string
-		t.must(harness.FreeAddresses(&own))
+		t.Must(harness.FreeAddresses(&own))
 		tap := t.startTap(own)
-		primary, err := harness.Start(t.ctx, harness.Options{
-			Binary:  t.binary,
+		primary, err := harness.Start(t.Ctx, harness.Options{
+			Binary:  t.Binary,
 			Address: own,
-			Data:    t.file("primary"),
-			Log:     t.file("primary.log"),
+			Data:    t.File("primary"),
+			Log:     t.File("primary.log"),
 			Settings: slices.Concat(fewShards, siteSecurity,
 				[]string{"advertised.listeners=PLAINTEXT://" + tap.address}),
 		})
-		t.must(err)
-		t.cleanup(primary.Kill)
+		t.Must(err)
+		t.Cleanup(primary.Kill)
 		source := t.connect(tap.address)
 		last := source.createPairs(n)
 		source.client.Close()
 
 		standby := t.startSite("standby", 1, "http.pprof.enable=true")
-		t.logf("the standby's profile is at http://%s/debug/pprof/profile", standby.cluster.Brokers[0].HTTP)
+		t.Logf("the standby's profile is at http://%s/debug/pprof/profile", standby.cluster.Brokers[0].HTTP)
 		_, err = standby.query("start", "--from", tap.address, "--topics", ".*", "--standby")
-		t.must(err)
-		t.await("the offsets", func() error { return unless(standby.committed(last, last) == 0, "%s has none", last) })
-		t.await("the first copy", func() error {
-			timing.Sleep(t.ctx, pauseMin) // The response is large.
-			r, err := migrate.Do(t.ctx, standby.client, migrate.Request{Operation: migrate.Status, Local: true}, nil)
-			t.must(err)
+		t.Must(err)
+		t.Await("the offsets", func() error { return e2e.Unless(standby.committed(last, last) == 0, "%s has none", last) })
+		t.Await("the first copy", func() error {
+			timing.Sleep(t.Ctx, pauseMin) // The response is large.
+			r, err := migrate.Do(t.Ctx, standby.client, migrate.Request{Operation: migrate.Status, Local: true}, nil)
+			t.Must(err)
 			unknown := slices.ContainsFunc(r.Topics, func(c migrate.Topic) bool { return c.CompleteUntil.IsZero() })
-			return unless(len(r.Topics) == n && !unknown, "it is incomplete, with %d topics", len(r.Topics))
+			return e2e.Unless(len(r.Topics) == n && !unknown, "it is incomplete, with %d topics", len(r.Topics))
 		})
-		t.logf("the standby has %d topics and %d groups", n, n)
+		t.Logf("the standby has %d topics and %d groups", n, n)
 		t.printCost(t.sampleRounds(tap, standby.cluster.Brokers[0].Pid(), primary.Pid()))
 	}
 }
@@ -72,20 +75,20 @@ func (s *side) createPairs(n int) string {
 		names = append(names, fmt.Sprintf("app-%05d", i))
 	}
 	for some := range slices.Chunk(names, costBatch) {
-		created, err := s.admin.CreateTopics(s.ctx, 1, -1, nil, some...)
-		s.must(err, created.Error())
+		created, err := s.admin.CreateTopics(s.Ctx, 1, -1, nil, some...)
+		s.Must(err, created.Error())
 		var commits []<-chan struct{}
 		for _, name := range some {
 			commits = append(commits, spawn(func() {
 				offsets := kadm.OffsetsList{{Topic: name, LeaderEpoch: -1}}.Offsets()
-				s.await("a commit", func() error { return s.admin.CommitAllOffsets(s.ctx, name, offsets) })
+				s.Await("a commit", func() error { return s.admin.CommitAllOffsets(s.Ctx, name, offsets) })
 			}))
 		}
 		for _, done := range commits {
 			<-done
 		}
 	}
-	s.logf("the primary has %d topics and %d groups", n, n)
+	s.Logf("the primary has %d topics and %d groups", n, n)
 	return names[n-1]
 }
 
@@ -100,8 +103,8 @@ type tap struct {
 
 func (t *trial) startTap(broker string) *tap {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	t.must(err)
-	t.cleanup(func() { listener.Close() })
+	t.Must(err)
+	t.Cleanup(func() { listener.Close() })
 	p := &tap{address: listener.Addr().String()}
 	go func() {
 		for {
@@ -162,8 +165,8 @@ func (t *trial) sampleRounds(p *tap, standby, primary int) (samples []usage) {
 	seen := 0
 	paused := false
 	for rounds <= costRounds {
-		timing.Sleep(t.ctx, sampleInterval)
-		t.must()
+		timing.Sleep(t.Ctx, sampleInterval)
+		t.Must()
 		p.mu.Lock()
 		last := p.last
 		listings := p.listings
@@ -184,11 +187,11 @@ func (t *trial) sampleRounds(p *tap, standby, primary int) (samples []usage) {
 
 func (t *trial) processorTime(pid int) time.Duration {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	t.must(err)
+	t.Must(err)
 	fields := strings.Fields(string(stat[strings.LastIndex(string(stat), ")")+1:]))
 	var user, system time.Duration
 	_, err = fmt.Sscan(fields[11]+" "+fields[12], &user, &system)
-	t.must(err)
+	t.Must(err)
 	return (user + system) * clockTick
 }
 
@@ -222,16 +225,16 @@ func (t *trial) printCost(samples []usage) {
 			background[side] += to.processor[side] - from.processor[side]
 		}
 	}
-	t.require(quiet > 0, "the rounds have no pause")
+	t.Require(quiet > 0, "the rounds have no pause")
 	first := samples[0]
 	last := samples[len(samples)-1]
 	elapsed := last.at.Sub(first.at)
-	t.logf("a round starts every %.1f s, and lasts %.2f s", elapsed.Seconds()/costRounds,
+	t.Logf("a round starts every %.1f s, and lasts %.2f s", elapsed.Seconds()/costRounds,
 		(elapsed-paused).Seconds()/costRounds)
 	for side, name := range []string{"standby", "primary"} {
 		all := (last.processor[side] - first.processor[side]).Seconds()
 		rounds := all - background[side].Seconds()*elapsed.Seconds()/quiet.Seconds()
-		t.logf("the %s uses %.2f s of processor time for a round, and %.2f s a minute, or %.2f s without rounds",
+		t.Logf("the %s uses %.2f s of processor time for a round, and %.2f s a minute, or %.2f s without rounds",
 			name, rounds/costRounds, all/elapsed.Minutes(), (all-rounds)/elapsed.Minutes())
 	}
 }

@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"fmt"
@@ -8,6 +10,7 @@ import (
 	"strings"
 
 	"ottla/test/harness"
+	"ottla/test/harness/e2e"
 )
 
 const (
@@ -28,8 +31,8 @@ func java(args ...string) []string {
 // startStreams counts the words of ordersTopic exactly once. Each name has a new state directory, so the application
 // must restore its counts from the changelog. Without a cache, it writes each count from 1 up.
 func (s *side) startStreams(name string) *harness.Process {
-	command := java("-Djava.io.tmpdir="+s.dir, "WordCount", s.bootstrap(), application, ordersTopic, countsTopic,
-		s.file(name), "processing.guarantee=exactly_once_v2", "statestore.cache.max.bytes=0", "commit.interval.ms=500",
+	command := java("-Djava.io.tmpdir="+s.Dir, "WordCount", s.bootstrap(), application, ordersTopic, countsTopic,
+		s.File(name), "processing.guarantee=exactly_once_v2", "statestore.cache.max.bytes=0", "commit.interval.ms=500",
 		"repartition.purge.interval.ms=2000", "session.timeout.ms=10000", "topic.segment.ms=2000")
 	return s.startClient(name, command)
 }
@@ -41,7 +44,7 @@ func (s *side) counts() (counts map[string]int, total int) {
 		for _, r := range v.data() {
 			counts[r.key]++
 			total++
-			s.require(r.value == strconv.Itoa(counts[r.key]), "Kafka Streams wrote %+v instead of the count %d",
+			s.Require(r.value == strconv.Itoa(counts[r.key]), "Kafka Streams wrote %+v instead of the count %d",
 				r, counts[r.key])
 		}
 	}
@@ -51,9 +54,9 @@ func (s *side) counts() (counts map[string]int, total int) {
 // awaitCounting waits until the application commits more counts.
 func (s *side) awaitCounting() {
 	_, before := s.counts()
-	s.await("Kafka Streams", func() error {
+	s.Await("Kafka Streams", func() error {
 		_, total := s.counts()
-		return unless(total > before, "it has counted %d words", total)
+		return e2e.Unless(total > before, "it has counted %d words", total)
 	})
 }
 
@@ -68,7 +71,7 @@ func (s *side) awaitResult() (total int) {
 			}
 		}
 	}
-	s.await("the result of Kafka Streams", func() error {
+	s.Await("the result of Kafka Streams", func() error {
 		if got, _ := s.counts(); !maps.Equal(got, want) {
 			return fmt.Errorf("got %v, want %v", got, want)
 		}

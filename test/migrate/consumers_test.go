@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"context"
@@ -12,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/test/harness"
+	"ottla/test/harness/e2e"
 )
 
 // consumer reads the committed records of ordersTopic in a group of its name. For each record, it appends a line with
@@ -32,17 +35,17 @@ type delivery struct {
 
 func (m *move) addConsumer(name string, program ...string) *consumer {
 	c := &consumer{trial: m.trial, name: name, program: program}
-	m.must(os.WriteFile(c.results(), nil, 0o644))
+	m.Must(os.WriteFile(c.results(), nil, 0o644))
 	m.consumers = append(m.consumers, c)
 	c.join(m.source)
 	return c
 }
 
-func (c *consumer) results() string  { return c.file(c.name) }
+func (c *consumer) results() string  { return c.File(c.name) }
 func (c *consumer) stopFile() string { return c.results() + ".stop" }
 
 func (c *consumer) join(s *side) {
-	c.must(os.RemoveAll(c.stopFile()))
+	c.Must(os.RemoveAll(c.stopFile()))
 	if c.program == nil {
 		c.done = spawn(func() { c.consume(s) })
 		return
@@ -50,61 +53,61 @@ func (c *consumer) join(s *side) {
 	p := c.startClient(c.name, slices.Concat(c.program, []string{s.bootstrap(), ordersTopic, c.name, c.results()}))
 	c.done = spawn(func() {
 		if err := p.Wait(); err != nil {
-			c.must(p.Failure("has failed", err))
+			c.Must(p.Failure("has failed", err))
 		}
 	})
 }
 
 func (t *trial) startClient(name string, args []string) *harness.Process {
-	p, err := harness.StartProcess(exec.CommandContext(t.ctx, args[0], args[1:]...), t.file(name+".log"))
-	t.must(err)
-	t.cleanup(p.Kill)
+	p, err := harness.StartProcess(exec.CommandContext(t.Ctx, args[0], args[1:]...), t.File(name+".log"))
+	t.Must(err)
+	t.Cleanup(p.Kill)
 	return p
 }
 
 // leave stops the consumer, once it has read something since it joined.
 func (c *consumer) leave() {
-	c.await(c.name, func() error { return unless(len(c.deliveries()) > c.delivered, "it has read nothing") })
-	c.must(os.WriteFile(c.stopFile(), nil, 0o644))
+	c.Await(c.name, func() error { return e2e.Unless(len(c.deliveries()) > c.delivered, "it has read nothing") })
+	c.Must(os.WriteFile(c.stopFile(), nil, 0o644))
 	<-c.done
 	c.delivered = len(c.deliveries())
 }
 
 func (c *consumer) consume(s *side) {
 	out, err := os.OpenFile(c.results(), os.O_APPEND|os.O_WRONLY, 0)
-	c.must(err)
+	c.Must(err)
 	defer out.Close()
 	client := s.newClient(kgo.ConsumerGroup(c.name), kgo.ConsumeTopics(ordersTopic),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	defer client.Close()
 	for {
 		if _, err := os.Stat(c.stopFile()); err == nil {
-			c.await("the commit of "+c.name, func() error { return client.CommitUncommittedOffsets(c.ctx) })
+			c.Await("the commit of "+c.name, func() error { return client.CommitUncommittedOffsets(c.Ctx) })
 			return
 		}
-		ctx, cancel := context.WithTimeout(c.ctx, pollInterval)
+		ctx, cancel := context.WithTimeout(c.Ctx, pollInterval)
 		fetches := client.PollFetches(ctx)
 		cancel()
-		c.must()
+		c.Must()
 		fetches.EachError(func(_ string, _ int32, err error) { // The client recovers from all others.
 			_, truncated := errors.AsType[*kgo.ErrDataLoss](err)
-			c.require(!truncated, "%s: %v", c.name, err)
+			c.Require(!truncated, "%s: %v", c.name, err)
 		})
 		for r := range fetches.RecordsAll() {
 			_, err := fmt.Fprintln(out, r.Partition, r.Offset, r.LeaderEpoch)
-			c.must(err)
+			c.Must(err)
 		}
 	}
 }
 
 func (c *consumer) deliveries() (all []delivery) {
 	text, err := os.ReadFile(c.results())
-	c.must(err)
+	c.Must(err)
 	for line := range strings.Lines(string(text)) {
 		if strings.HasSuffix(line, "\n") {
 			var d delivery
 			_, err := fmt.Sscan(line, &d.partition, &d.offset, &d.epoch)
-			c.must(err)
+			c.Must(err)
 			all = append(all, d)
 		}
 	}
@@ -114,10 +117,10 @@ func (c *consumer) deliveries() (all []delivery) {
 // awaitEnd waits until the consumer has read each record that s has, exactly once over all its runs.
 func (c *consumer) awaitEnd(s *side) {
 	views := s.read(ordersTopic, committed)
-	c.await(c.name, func() error {
+	c.Await(c.name, func() error {
 		left, err := checkDeliveries(c.deliveries(), views)
-		c.require(err == nil, "%s: %v", c.name, err)
-		return unless(left == 0, "%d records are left", left)
+		c.Require(err == nil, "%s: %v", c.name, err)
+		return e2e.Unless(left == 0, "%d records are left", left)
 	})
 }
 

@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"os"
@@ -7,6 +9,7 @@ import (
 	"strings"
 
 	"ottla/test/harness"
+	"ottla/test/harness/e2e"
 )
 
 var siteSecurity = []string{
@@ -20,9 +23,9 @@ type site struct {
 }
 
 func (t *trial) startSite(name string, brokers int, settings ...string) *site {
-	c := &harness.Cluster{Binary: t.binary, Dir: t.file(name)}
+	c := &harness.Cluster{Binary: t.Binary, Dir: t.File(name)}
 	if brokers > 1 {
-		c.Store = t.file(name + "-store")
+		c.Store = t.File(name + "-store")
 		settings = append(slices.Clone(settings), "store.volumes=2")
 	}
 	return t.serve(c, brokers, settings...)
@@ -30,18 +33,18 @@ func (t *trial) startSite(name string, brokers int, settings ...string) *site {
 
 // serve starts brokers on the data of c.
 func (t *trial) serve(c *harness.Cluster, brokers int, settings ...string) *site {
-	t.must(os.MkdirAll(c.Dir, 0o755))
-	t.cleanup(func() { _ = c.Close() }) // A crash has already failed the clients.
+	t.Must(os.MkdirAll(c.Dir, 0o755))
+	t.Cleanup(func() { _ = c.Close() }) // A crash has already failed the clients.
 	for range brokers {
 		o := harness.Options{Settings: slices.Concat(fewShards, siteSecurity, settings)}
-		t.must(harness.FreeAddresses(&o.HTTP))
-		_, err := c.AddWith(t.ctx, o)
-		t.must(err)
+		t.Must(harness.FreeAddresses(&o.HTTP))
+		_, err := c.AddWith(t.Ctx, o)
+		t.Must(err)
 	}
 	s := &site{t.connect(c.Addresses()...), c}
-	s.await("all brokers", func() error {
-		listed, err := s.admin.ListBrokers(s.ctx)
-		return unless(err == nil && len(listed) == brokers, "the metadata has %v: %v", listed, err)
+	s.Await("all brokers", func() error {
+		listed, err := s.admin.ListBrokers(s.Ctx)
+		return e2e.Unless(err == nil && len(listed) == brokers, "the metadata has %v: %v", listed, err)
 	})
 	return s
 }
@@ -58,20 +61,20 @@ func (s *site) kill() {
 func (s *site) restart(only ...int) {
 	for i := range s.cluster.Brokers {
 		if len(only) == 0 || slices.Contains(only, i) {
-			s.must(s.cluster.Relaunch(i))
+			s.Must(s.cluster.Relaunch(i))
 		}
 	}
 	for _, b := range s.cluster.Brokers {
-		s.must(b.AwaitMetadata(s.ctx, b.Address))
+		s.Must(b.AwaitMetadata(s.Ctx, b.Address))
 	}
 }
 
 // ottla runs a client command, whose arguments are separated by spaces. Its input is a password.
 func (s *side) ottla(line string) string {
-	cmd := exec.CommandContext(s.ctx, s.binary, append(strings.Fields(line), "-b", s.bootstrap())...)
+	cmd := exec.CommandContext(s.Ctx, s.Binary, append(strings.Fields(line), "-b", s.bootstrap())...)
 	cmd.Stdin = strings.NewReader(password + "\n")
 	out, err := cmd.CombinedOutput()
-	s.require(err == nil, "%s: %v\n%s", cmd, err, out)
+	s.Require(err == nil, "%s: %v\n%s", cmd, err, out)
 	return string(out)
 }
 
@@ -82,8 +85,8 @@ func (s *side) access() string {
 
 // committed returns a group's offset for partition 0 of a topic, or -1.
 func (s *side) committed(group, topic string) (offset int64) {
-	s.await("the offsets of "+group, func() error {
-		offsets, err := s.admin.FetchOffsets(s.ctx, group)
+	s.Await("the offsets of "+group, func() error {
+		offsets, err := s.admin.FetchOffsets(s.Ctx, group)
 		if o, found := offsets.Lookup(topic, 0); found {
 			offset = o.At
 		} else {

@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"fmt"
@@ -13,6 +15,7 @@ import (
 
 	"ottla/internal/base/timing"
 	"ottla/internal/protocol/migrate"
+	"ottla/test/harness/e2e"
 )
 
 const (
@@ -43,21 +46,21 @@ func surviveMishaps(t *trial) {
 	for _, step := range []func(){m.begin, m.deleteTopic, m.eraseWhileAway, m.restorePrimary, m.losePrimary} {
 		step()
 	}
-	t.require(len(m.faults) == 0, "%s", strings.Join(m.faults, "\n"))
+	t.Require(len(m.faults) == 0, "%s", strings.Join(m.faults, "\n"))
 }
 
 func (m *mishaps) expect(ok bool, format string, args ...any) {
 	if !ok {
 		m.faults = append(m.faults, fmt.Sprintf(format, args...))
-		m.logf("FAULT: "+format, args...)
+		m.Logf("FAULT: "+format, args...)
 	}
 }
 
 // show prints the status, the alert and the truth.
 func (m *mishaps) show(format string, args ...any) {
 	_, _ = m.standby.tryMigrate("status") // The exit code reports omissions.
-	m.logf("ALERT: %v", m.standby.alerting())
-	m.logf("TRUTH: "+format, args...)
+	m.Logf("ALERT: %v", m.standby.alerting())
+	m.Logf("TRUTH: "+format, args...)
 }
 
 // expectComplete waits until the standby claims to have all that the primary has now, and checks that claim.
@@ -70,7 +73,7 @@ func (m *mishaps) expectComplete() {
 	got := m.standby.contents()
 	gaps = got.lacks(want)
 	m.expect(len(gaps) == 0, "the standby claims to have verified everything, but %s", strings.Join(gaps, "; "))
-	m.await("the end of the alert", func() error { return unless(len(m.standby.alerting()) == 0, "it fires") })
+	m.Await("the end of the alert", func() error { return e2e.Unless(len(m.standby.alerting()) == 0, "it fires") })
 	m.show("the standby has %d topics, %s at %v and the queue at %d; differences from the primary of %s: %q",
 		len(got.topics), billingGroup, got.billed, got.jobs, want.at.Format(time.TimeOnly), gaps)
 }
@@ -90,9 +93,9 @@ func (m *mishaps) expectOmission(pattern string, since time.Time, truth string) 
 	m.expect(!c.CompleteUntil.After(since),
 		"the standby claims to be complete until %v, but %s", c.CompleteUntil, truth)
 	if found != "" {
-		m.await("the alert", func() error {
+		m.Await("the alert", func() error {
 			series := strings.Join(m.standby.alerting(), " ")
-			return unless(strings.Contains(series, string(found)), "the series are: %s", series)
+			return e2e.Unless(strings.Contains(series, string(found)), "the series are: %s", series)
 		})
 	}
 	m.show("%s", truth)
@@ -105,13 +108,13 @@ func (m *mishaps) startStandby() {
 // copyAgain is the cure for a copy that cannot continue.
 func (m *mishaps) copyAgain(topics ...string) {
 	for _, topic := range topics {
-		m.logf("$ ottla topic delete %s\n%s", topic, indent(m.standby.ottla("topic delete "+topic)))
+		m.Logf("$ ottla topic delete %s\n%s", topic, indent(m.standby.ottla("topic delete "+topic)))
 	}
 	m.startStandby()
 }
 
 func (m *mishaps) begin() {
-	m.logf("== 1. The standby starts")
+	m.Logf("== 1. The standby starts")
 	p := m.primary
 	p.create(billingInput, billingInstances)
 	p.create(billingOutput, 1)
@@ -120,8 +123,8 @@ func (m *mishaps) begin() {
 		append(slices.Clone(compactSoon), fmt.Sprint("delete.retention.ms=", tombstonesKept.Milliseconds()))...)
 	p.createQueue(jobsQueue)
 	p.fill(paymentsTopic, 2)
-	m.await("a commit", func() error {
-		return p.admin.CommitAllOffsets(m.ctx, auditors,
+	m.Await("a commit", func() error {
+		return p.admin.CommitAllOffsets(m.Ctx, auditors,
 			kadm.OffsetsList{{Topic: paymentsTopic, At: readerOffset}}.Offsets())
 	})
 	p.put(profilesTopic, 0, "ada", "Ada's address")
@@ -143,15 +146,15 @@ func (m *mishaps) completeJobs() {
 }
 
 func (m *mishaps) register(s *side, subject, schema string) string {
-	file := m.file("schema.avsc")
-	m.must(os.WriteFile(file, []byte(schema), 0o644))
+	file := m.File("schema.avsc")
+	m.Must(os.WriteFile(file, []byte(schema), 0o644))
 	result, _, _ := strings.Cut(s.ottla("schema register "+subject+" "+file), "\n")
 	return result
 }
 
 // deleteTopic follows docs/operate/restore-topic.md.
 func (m *mishaps) deleteTopic() {
-	m.logf("== 2. %s is deleted on the primary, and returns from the standby", paymentsTopic)
+	m.Logf("== 2. %s is deleted on the primary, and returns from the standby", paymentsTopic)
 	p := m.primary
 	want := p.read(paymentsTopic, committed)
 	p.ottla("topic delete " + paymentsTopic)
@@ -183,22 +186,22 @@ func (m *mishaps) deleteTopic() {
 }
 
 func (m *mishaps) eraseWhileAway() {
-	m.logf("== 3. The standby is away for longer than delete.retention.ms, while a key is erased")
+	m.Logf("== 3. The standby is away for longer than delete.retention.ms, while a key is erased")
 	p := m.primary
 	m.standby.kill()
 	p.put(profilesTopic, 0, "ada", "")
 	m.completeJobs()
 	m.register(p.side, "payments-value", `"long"`)
-	m.await("the removal of the tombstone", func() error {
+	m.Await("the removal of the tombstone", func() error {
 		p.put(profilesTopic, 0, "bob", "Bob's new address") // Only closed segments are compacted.
 		records := p.read(profilesTopic, committed)[0].records
-		return unless(!slices.ContainsFunc(records, func(r record) bool { return r.key == "ada" }), "the key remains")
+		return e2e.Unless(!slices.ContainsFunc(records, func(r record) bool { return r.key == "ada" }), "the key remains")
 	})
 	back := time.Now()
 	m.standby.restart()
 	awaitCopy(p.side, m.standby.side, profilesTopic)
 	_, revived := m.standby.contents().profiles["ada"]
-	m.require(revived, "the standby does not have the erased key, so this step tests nothing")
+	m.Require(revived, "the standby does not have the erased key, so this step tests nothing")
 	m.expectOmission(profilesTopic, back, "the key ada is erased on the primary, and would return at a switch")
 	m.standby.restart()
 	m.expectOmission(profilesTopic, back, "after another restart, the standby still has the key ada")
@@ -208,9 +211,9 @@ func (m *mishaps) eraseWhileAway() {
 
 // restorePrimary follows docs/cluster/back-up.md, and then docs/runbooks/migration-stuck.md.
 func (m *mishaps) restorePrimary() {
-	m.logf("== 4. The primary is restored from a backup")
-	p, backup := m.primary, m.file("backup")
-	m.output(m.binary, "cluster", "export", backup, "--store", p.cluster.Store)
+	m.Logf("== 4. The primary is restored from a backup")
+	p, backup := m.primary, m.File("backup")
+	m.CombinedOutput(m.Binary, "cluster", "export", backup, "--store", p.cluster.Store)
 	p.ottla("acl remove --execute --user eve --operation read --topic " + billingOutput)
 	p.fill(paymentsTopic, 1)
 	m.completeJobs()
@@ -220,8 +223,8 @@ func (m *mishaps) restorePrimary() {
 	p.kill()
 	before := m.standby.contents()
 
-	p.cluster.Store = m.file("restored-store")
-	m.output(m.binary, "cluster", "import", backup, "--store", p.cluster.Store)
+	p.cluster.Store = m.File("restored-store")
+	m.CombinedOutput(m.Binary, "cluster", "import", backup, "--store", p.cluster.Store)
 	for _, b := range p.cluster.Brokers {
 		b.Options.Store = p.cluster.Store
 		b.Options.Data += "-restored"
@@ -229,12 +232,12 @@ func (m *mishaps) restorePrimary() {
 	restored := time.Now()
 	p.restart()
 	m.app = p.startBilling()
-	timing.Sleep(m.ctx, severalRounds) // in which the standby must not follow
+	timing.Sleep(m.Ctx, severalRounds) // in which the standby must not follow
 	after := m.standby.contents()
 	lost := after.lacks(before)
 	m.expect(len(lost) == 0, "the standby has followed the restored primary: %s", strings.Join(lost, "; "))
 	only := countMissing(after.topics[paymentsTopic], p.read(paymentsTopic, committed))
-	m.require(only == batchRecords, "only the standby has %d payments, want %d", only, batchRecords)
+	m.Require(only == batchRecords, "only the standby has %d payments, want %d", only, batchRecords)
 	m.expectOmission("restored", restored,
 		fmt.Sprintf("the primary has lost what came after the backup, such as %d payments and the removal of an ACL; the standby has given up: %q", only, lost))
 
@@ -248,16 +251,16 @@ func (m *mishaps) restorePrimary() {
 
 // losePrimary ends the primary at the worst time: the standby has the latest input, but not its output.
 func (m *mishaps) losePrimary() {
-	m.logf("== 5. The primary dies, and the standby is opened")
+	m.Logf("== 5. The primary dies, and the standby is opened")
 	p := m.primary
 	s := m.standby
 	want := p.contents()
 	s.awaitClaim("a verified standby", verifiedAfter(want.at))
 	slow := p.newTransactor("slow", kgo.NoCompression()).producer
-	m.cleanup(slow.Close)
-	m.must(slow.BeginTransaction(), slow.ProduceSync(m.ctx, &kgo.Record{Topic: billingOutput}).FirstErr())
+	m.Cleanup(slow.Close)
+	m.Must(slow.BeginTransaction(), slow.ProduceSync(m.Ctx, &kgo.Record{Topic: billingOutput}).FirstErr())
 	held := time.Now()
-	timing.Sleep(m.ctx, severalRounds) // in which the standby must not take the offsets
+	timing.Sleep(m.Ctx, severalRounds) // in which the standby must not take the offsets
 	m.app.crash()
 	last := p.billed()
 	p.kill()
@@ -281,14 +284,14 @@ func (m *mishaps) losePrimary() {
 	app.crash()
 	for i := range billingInstances { // This aborts the open transactions, which hide committed invoices.
 		next := s.newTransactor(fmt.Sprint(billingGroup, "-", i), kgo.NoCompression()).producer
-		_, _, err := next.ProducerID(m.ctx)
+		_, _, err := next.ProducerID(m.Ctx)
 		next.Close()
-		m.must(err)
+		m.Must(err)
 	}
 	billed := s.billed()
-	m.await("the markers", func() error {
+	m.Await("the markers", func() error {
 		v := s.read(billingOutput, committed)[0]
-		return unless(v.stable == v.end, "a transaction is open")
+		return e2e.Unless(v.stable == v.end, "a transaction is open")
 	})
 	skipped, repeated := s.audit(billed)
 	m.expect(skipped == 0 && reached(billed, last),
@@ -298,7 +301,7 @@ func (m *mishaps) losePrimary() {
 	schema := m.register(s.side, "profiles-value", `"bytes"`)
 	id, err := strconv.Atoi(schema[strings.LastIndex(schema, " ")+1:])
 	m.expect(err == nil && id > 100_000, "the registry skips no ids after a forced switch: %s", schema)
-	m.logf("TRUTH: %s has continued from %v to %v; %d orders have no invoice, and %d have two",
+	m.Logf("TRUTH: %s has continued from %v to %v; %d orders have no invoice, and %d have two",
 		billingGroup, got.billed, billed, skipped, repeated)
-	m.logf("TRUTH: %s; differences from the primary of %s: %q", schema, want.at.Format(time.TimeOnly), gaps)
+	m.Logf("TRUTH: %s; differences from the primary of %s: %q", schema, want.at.Format(time.TimeOnly), gaps)
 }

@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"context"
@@ -31,7 +33,7 @@ func fromOttla(t *trial) {
 
 func throughCluster(t *trial) {
 	o := faults.Options{
-		Ottla:      t.binary,
+		Ottla:      t.Binary,
 		Store:      "delayed",
 		Settings:   slices.Concat(fewShards, keepAll),
 		Partitions: 6,
@@ -40,18 +42,18 @@ func throughCluster(t *trial) {
 		KillEvery:  time.Second,
 		Only:       []string{"kill", "stop", "terminate", "kill-all"},
 	}
-	t.must(o.Validate())
-	code := faults.Run(t.ctx, "migrate-cluster", o, os.Stdout, os.Stdout, func(servers *faults.Servers) int {
+	t.Must(o.Validate())
+	code := faults.Run(t.Ctx, "migrate-cluster", o, os.Stdout, os.Stdout, func(servers *faults.Servers) int {
 		<-spawn(func() {
 			leaveCluster(enterCluster(t, servers))
-			t.must(servers.CheckStore(t.ctx, os.Stdout, false))
+			t.Must(servers.CheckStore(t.Ctx, os.Stdout, false))
 		})
-		if t.ctx.Err() != nil {
+		if t.Ctx.Err() != nil {
 			return faults.CodeAnomalies
 		}
 		return 0
 	})
-	t.require(code == 0, "the cluster has failed")
+	t.Require(code == 0, "the cluster has failed")
 }
 
 // enterCluster moves topics to a cluster that grows under faults. The copy must catch up after each fault.
@@ -62,7 +64,7 @@ func enterCluster(t *trial, servers *faults.Servers) *move {
 	cluster.create(probes, int32(servers.Partitions))
 	m := newMove(source.side, cluster)
 	m.start()
-	t.must(servers.Inject(t.ctx, rand.New(rand.NewPCG(rand.Uint64(), 0)), faults.Load{
+	t.Must(servers.Inject(t.Ctx, rand.New(rand.NewPCG(rand.Uint64(), 0)), faults.Load{
 		Admin:  cluster.client,
 		Probes: probes,
 		Settle: waitMax,

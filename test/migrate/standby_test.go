@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"errors"
@@ -14,6 +16,7 @@ import (
 	"ottla/internal/base/timing"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/protocol/migrate"
+	"ottla/test/harness/e2e"
 )
 
 const laterTopic = "mail.later" // It is created after the standby has started.
@@ -52,14 +55,14 @@ func loseRegion(brokers int) func(*trial) {
 		c.leave()
 		back.migrate("finish", "--topics", ".*", "--timeout", waitMax.String())
 		compare(r.target, back.side, ordersTopic, leakTopic, laterTopic)
-		t.require(back.access() == r.standby.access(), "the access is\n%s\nwant\n%s", back.access(), r.standby.access())
+		t.Require(back.access() == r.standby.access(), "the access is\n%s\nwant\n%s", back.access(), r.standby.access())
 		c.join(back.side)
 		l = back.startLoad(ordersTopic)
 		l.awaitRounds(3)
 		l.stop()
 		c.awaitEnd(back.side)
 		c.leave()
-		t.logf("%s has read each of %d records once, on three sites", c.name, c.delivered)
+		t.Logf("%s has read each of %d records once, on three sites", c.name, c.delivered)
 	}
 }
 
@@ -73,7 +76,7 @@ func (r *regions) follow() *consumer {
 	r.load = r.source.startLoad(ordersTopic)
 	c := r.addConsumer("franz-go")
 	r.target.migrate("start", "--from", r.source.bootstrap(), "--topics", ".*", "--standby")
-	r.require(strings.Contains(r.target.access(), "eve"), "the start has not copied the ACL")
+	r.Require(strings.Contains(r.target.access(), "eve"), "the start has not copied the ACL")
 	if r.standby.isCluster() {
 		for i := range r.standby.cluster.Brokers {
 			r.standby.restart(i)
@@ -89,16 +92,16 @@ func (r *regions) follow() *consumer {
 	r.load.stop()
 	c.awaitEnd(r.source)
 	c.leave()
-	r.await("the changes on the standby", func() error {
+	r.Await("the changes on the standby", func() error {
 		from := r.source.access()
 		to := r.target.access()
-		return unless(from == to && r.source.committed(c.name, ordersTopic) == r.target.committed(c.name, ordersTopic),
+		return e2e.Unless(from == to && r.source.committed(c.name, ordersTopic) == r.target.committed(c.name, ordersTopic),
 			"it has\n%s\nwant\n%s", to, from)
 	})
 	r.awaitCopy()
 	r.target.awaitStatus(laterTopic, func(t migrate.Topic) bool { return t.Standby && !t.CompleteUntil.IsZero() })
 	r.target.migrate("status")
-	r.logf("the standby has followed a new topic, a revocation, a grant, a quota and a group")
+	r.Logf("the standby has followed a new topic, a revocation, a grant, a quota and a group")
 	return c
 }
 
@@ -114,15 +117,15 @@ func (r *regions) die() {
 		return t.CompleteUntil.After(r.written[0].at)
 	})
 	open := r.source.newTransactor("open", kgo.NoCompression()).producer
-	r.cleanup(open.Close)
-	r.must(open.BeginTransaction(), open.ProduceSync(r.ctx, &kgo.Record{Topic: laterTopic}).FirstErr())
+	r.Cleanup(open.Close)
+	r.Must(open.BeginTransaction(), open.ProduceSync(r.Ctx, &kgo.Record{Topic: laterTopic}).FirstErr())
 	for range 5 {
 		writeOne()
-		timing.Sleep(r.ctx, roundInterval)
+		timing.Sleep(r.Ctx, roundInterval)
 	}
 	for _, b := range r.primary.cluster.Brokers {
 		if r.primary.isCluster() {
-			r.must(b.Signal(syscall.SIGSTOP)) // A lost region does not even refuse connections.
+			r.Must(b.Signal(syscall.SIGSTOP)) // A lost region does not even refuse connections.
 		} else {
 			b.Kill()
 		}
@@ -131,34 +134,34 @@ func (r *regions) die() {
 	died := time.Now()
 	if r.standby.isCluster() { // The standby must remember its lag.
 		wait = 20 * time.Second
-		timing.Sleep(r.ctx, wait)
+		timing.Sleep(r.Ctx, wait)
 		r.standby.restart()
 	}
-	r.await("the metric of the alert", func() error {
+	r.Await("the metric of the alert", func() error {
 		since := time.Since(died)
 		lag, err := r.standby.gauge(`ottla_migration_standby_lag_seconds{topic="` + laterTopic + `"}`)
-		r.require(err != nil || lag >= since.Seconds(),
+		r.Require(err != nil || lag >= since.Seconds(),
 			"the lag is %.1f s, but the source has been dead for %v", lag, since)
-		return unless(err == nil && lag >= wait.Seconds(), "the lag is %v: %v", lag, err)
+		return e2e.Unless(err == nil && lag >= wait.Seconds(), "the lag is %v: %v", lag, err)
 	})
 }
 
 func (r *regions) switchOver() {
 	printed := r.target.migrate("finish", "--topics", ".*", "--force")
-	r.require(matches("complete until", printed), "finish does not say from when records may be missing")
+	r.Require(matches("complete until", printed), "finish does not say from when records may be missing")
 	until := r.target.awaitStatus(laterTopic, func(t migrate.Topic) bool { return t.Forced }).Topics[0].CompleteUntil
-	r.require(until.After(r.written[0].at), "the copy is complete only until %v", until)
+	r.Require(until.After(r.written[0].at), "the copy is complete only until %v", until)
 	end := r.target.ends(laterTopic)[0]
 	lost := 0
 	for _, w := range r.written {
 		if w.end > end {
-			r.require(w.at.After(until),
+			r.Require(w.at.After(until),
 				"the batch of %v is missing, but the copy claims to be complete until %v", w.at, until)
 			lost++
 		}
 	}
-	r.require(lost > 0, "no batch is lost, so the time was not tested")
-	r.logf("%d of %d batches are lost, all of them written after the reported time", lost, len(r.written))
+	r.Require(lost > 0, "no batch is lost, so the time was not tested")
+	r.Logf("%d of %d batches are lost, all of them written after the reported time", lost, len(r.written))
 }
 
 // findLostRecords lets the former primary return. The standby must report its records, and not copy them.
@@ -167,7 +170,7 @@ func (r *regions) findLostRecords() {
 	r.primary.restart()
 	status := r.target.awaitStatus(laterTopic, func(t migrate.Topic) bool { return t.WrittenToSource != nil })
 	want := r.source.ends(laterTopic)[0] - end
-	r.require(*status.Topics[0].WrittenToSource == want, "%d offsets are only on the source, want %d",
+	r.Require(*status.Topics[0].WrittenToSource == want, "%d offsets are only on the source, want %d",
 		*status.Topics[0].WrittenToSource, want)
 	r.source.refuses("save the records that only it has",
 		"start", "--from", r.target.bootstrap(), "--topics", ".*", "--standby")

@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"fmt"
@@ -11,6 +13,7 @@ import (
 
 	"ottla/internal/base/timing"
 	"ottla/internal/protocol/batch"
+	"ottla/test/harness/e2e"
 )
 
 const (
@@ -38,8 +41,8 @@ func (s *side) startBilling() *billing {
 		for i := range instances {
 			instances[i] = s.newTransactor(fmt.Sprint(billingGroup, "-", i), kgo.NoCompression())
 			defer instances[i].producer.Close()
-			_, _, err := instances[i].producer.ProducerID(s.ctx) // This aborts the transaction of a predecessor.
-			s.must(err)
+			_, _, err := instances[i].producer.ProducerID(s.Ctx) // This aborts the transaction of a predecessor.
+			s.Must(err)
 		}
 		next := s.billed()
 		for turn := int32(0); !b.stopping.Load(); turn = (turn + 1) % billingInstances {
@@ -49,7 +52,7 @@ func (s *side) startBilling() *billing {
 			b.commits.Add(1)
 			b.bill(instances[turn], turn, orders)
 			next[turn] += int64(len(orders))
-			timing.Sleep(s.ctx, pollInterval)
+			timing.Sleep(s.Ctx, pollInterval)
 		}
 	})
 	b.awaitCommits(2 * billingInstances)
@@ -58,16 +61,16 @@ func (s *side) startBilling() *billing {
 
 // bill leaves a transaction open that has the invoices for the orders, and the offset after them.
 func (b *billing) bill(p *transactor, partition int32, orders []record) {
-	b.must(p.producer.BeginTransaction())
+	b.Must(p.producer.BeginTransaction())
 	p.open = true
 	p.commit = true
 	var invoices []*kgo.Record
 	for _, order := range orders {
 		invoices = append(invoices, &kgo.Record{Topic: billingOutput, Value: []byte(order.value)})
 	}
-	b.must(p.producer.ProduceSync(b.ctx, invoices...).FirstErr())
-	id, epoch, err := p.producer.ProducerID(b.ctx)
-	b.must(err)
+	b.Must(p.producer.ProduceSync(b.Ctx, invoices...).FirstErr())
+	id, epoch, err := p.producer.ProducerID(b.Ctx)
+	b.Must(err)
 	name := fmt.Sprint(billingGroup, "-", partition)
 	add := &kmsg.AddOffsetsToTxnRequest{
 		TransactionalID: name,
@@ -85,31 +88,31 @@ func (b *billing) bill(p *transactor, partition int32, orders []record) {
 			Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{
 				{Partition: partition, Offset: orders[len(orders)-1].offset + 1, LeaderEpoch: -1}}}},
 	}
-	added, err := add.RequestWith(b.ctx, b.client)
-	b.must(err)
-	b.must(kerr.ErrorForCode(added.ErrorCode))
-	sent, err := commit.RequestWith(b.ctx, b.client)
-	b.must(err)
-	b.must(kerr.ErrorForCode(sent.Topics[0].Partitions[0].ErrorCode))
+	added, err := add.RequestWith(b.Ctx, b.client)
+	b.Must(err)
+	b.Must(kerr.ErrorForCode(added.ErrorCode))
+	sent, err := commit.RequestWith(b.Ctx, b.client)
+	b.Must(err)
+	b.Must(kerr.ErrorForCode(sent.Topics[0].Partitions[0].ErrorCode))
 }
 
 func (b *billing) awaitCommits(n int64) {
 	goal := b.commits.Load() + n
-	b.await("the application", func() error { return unless(b.commits.Load() >= goal, "it does not commit") })
+	b.Await("the application", func() error { return e2e.Unless(b.commits.Load() >= goal, "it does not commit") })
 }
 
 // crash ends the application, and leaves its transactions open.
 func (b *billing) crash() {
 	b.stopping.Store(true)
 	<-b.done
-	b.must()
+	b.Must()
 }
 
 // billed returns the last committed offsets of the application, or 0 where it has none.
 func (s *side) billed() []int64 {
 	next := make([]int64, billingInstances)
-	s.await("the offsets of "+billingGroup, func() error {
-		offsets, err := s.admin.FetchOffsets(s.ctx, billingGroup)
+	s.Await("the offsets of "+billingGroup, func() error {
+		offsets, err := s.admin.FetchOffsets(s.Ctx, billingGroup)
 		for p := range next {
 			o, _ := offsets.Lookup(billingInput, int32(p))
 			next[p] = max(o.At, 0)
@@ -126,7 +129,7 @@ func (s *side) audit(offsets []int64) (missing, repeated int) {
 		invoices[r.value]++
 	}
 	for p, v := range s.read(billingInput, committed) {
-		s.require(offsets[p] <= v.end,
+		s.Require(offsets[p] <= v.end,
 			"%s is at offset %d of a partition that ends at %d", billingGroup, offsets[p], v.end)
 		for _, order := range v.records[:offsets[p]] {
 			if invoices[order.value] == 0 {
@@ -152,6 +155,6 @@ func (s *side) put(topic string, partition int32, key, value string) {
 		LeaderEpoch:   -1,
 	}
 	b, err := batch.Build(nil, h, batch.CodecNone, []batch.Record{r})
-	s.must(err)
+	s.Must(err)
 	s.produce(topic, partition, b)
 }

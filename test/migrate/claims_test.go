@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"fmt"
@@ -9,18 +11,19 @@ import (
 	"time"
 
 	"ottla/internal/protocol/migrate"
+	"ottla/test/harness/e2e"
 )
 
 // awaitClaim waits until the status of the standby satisfies ok.
 func (s *side) awaitClaim(event string, ok func(migrate.Standby) bool) (claim migrate.Standby) {
-	s.await(event, func() error {
+	s.Await(event, func() error {
 		r, err := s.query("status")
 		if err != nil {
 			return err
 		}
-		s.require(len(r.Standbys) == 1, "the status has %d standbys", len(r.Standbys))
+		s.Require(len(r.Standbys) == 1, "the status has %d standbys", len(r.Standbys))
 		claim = r.Standbys[0]
-		return unless(ok(claim), "the status is %+v", claim)
+		return e2e.Unless(ok(claim), "the status is %+v", claim)
 	})
 	return claim
 }
@@ -38,7 +41,7 @@ func verifiedAfter(at time.Time) func(migrate.Standby) bool {
 // alerting returns the series that make OttlaMigrationIncomplete fire.
 func (s *site) alerting() []string {
 	pages, err := s.metrics()
-	s.must(err)
+	s.Must(err)
 	return regexp.MustCompile(`ottla_migration_omissions\{.*\} [1-9].*`).FindAllString(pages, -1)
 }
 
@@ -68,8 +71,8 @@ func (s *side) contents() contents {
 }
 
 func (s *side) topicNames() (names []string) {
-	s.await("the list of topics", func() error {
-		listed, err := s.admin.ListTopicsWithInternal(s.ctx)
+	s.Await("the list of topics", func() error {
+		listed, err := s.admin.ListTopicsWithInternal(s.Ctx)
 		names = slices.DeleteFunc(listed.Names(), func(name string) bool { return strings.HasPrefix(name, "__") })
 		return err
 	})

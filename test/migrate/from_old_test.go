@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"os"
@@ -61,9 +63,9 @@ func (b badSource) copyNew(topic string) view {
 func (b badSource) abortBroken(topic, cause string, want view) {
 	b.target.awaitProblem(topic, cause)
 	b.target.refuses(cause, "finish", "--topics", topic, "--timeout", "5s")
-	b.must(b.target.rejectsWrites(topic))
+	b.Must(b.target.rejectsWrites(topic))
 	b.target.migrate("abort", "--topics", topic)
-	b.must(compareViews(want, b.target.read(topic, uncommitted)[0], uncommitted, false))
+	b.Must(compareViews(want, b.target.read(topic, uncommitted)[0], uncommitted, false))
 	b.target.fill(topic, 1)
 }
 
@@ -95,13 +97,13 @@ func (b badSource) corruptBatch() {
 	b.source.fill(topic, 1)
 	intact := b.source.read(topic, uncommitted)[0]
 	file, err := os.OpenFile(b.firstSegment(topic), os.O_WRONLY, 0)
-	b.must(err)
+	b.Must(err)
 	defer file.Close()
 	info, err := file.Stat()
-	b.must(err)
+	b.Must(err)
 	b.source.fill(topic, 2)
 	_, err = file.WriteAt([]byte{'#'}, info.Size()+batch.HeaderSize+10)
-	b.must(err)
+	b.Must(err)
 	b.target.start()
 	b.abortBroken(topic, "corrupt", intact)
 }
@@ -111,8 +113,8 @@ func (b badSource) recreatedTopic() {
 	const topic = "phoenix"
 	copied := b.copyNew(topic)
 	b.target.kill()
-	_, err := b.source.admin.DeleteTopic(b.ctx, topic)
-	b.must(err)
+	_, err := b.source.admin.DeleteTopic(b.Ctx, topic)
+	b.Must(err)
 	b.source.create(topic, 1)
 	b.source.fill(topic, 2*copiedBatches)
 	b.target.start()
@@ -125,13 +127,13 @@ func (b badSource) truncatedLogs() {
 	const shorter, longer = "halved", "regrown"
 	copies := map[string]view{shorter: b.copyNew(shorter), longer: b.copyNew(longer)}
 	b.target.kill()
-	b.must(b.kafka.Stop(b.ctx))
+	b.Must(b.kafka.Stop(b.Ctx))
 	for topic := range copies {
 		info, err := os.Stat(b.firstSegment(topic))
-		b.must(err)
-		b.must(os.Truncate(b.firstSegment(topic), info.Size()/2))
+		b.Must(err)
+		b.Must(os.Truncate(b.firstSegment(topic), info.Size()/2))
 	}
-	b.must(os.Remove(filepath.Join(b.kafka.Data, ".kafka_cleanshutdown")), b.kafka.Start(b.ctx))
+	b.Must(os.Remove(filepath.Join(b.kafka.Data, ".kafka_cleanshutdown")), b.kafka.Start(b.Ctx))
 	b.source.fill(longer, copiedBatches)
 	b.target.start()
 	for _, topic := range []string{shorter, longer} {
@@ -170,9 +172,9 @@ func (b badSource) death() {
 		return forced && t.AbortedTransactions == partitions && t.Lag != nil && *t.Lag == lag
 	})
 	for p, v := range b.target.read(topic, committed) {
-		b.require(v.stable == v.end && len(v.data()) == batchRecords && slices.Equal(v.data(), want[p].data()),
+		b.Require(v.stable == v.end && len(v.data()) == batchRecords && slices.Equal(v.data(), want[p].data()),
 			"after finish --force, partition %d is %+v", p, v)
 	}
 	b.target.fill(topic, 1)
-	b.logf("finish --force has aborted the open transaction, and kept the committed one")
+	b.Logf("finish --force has aborted the open transaction, and kept the committed one")
 }

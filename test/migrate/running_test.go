@@ -1,4 +1,6 @@
-package main
+//go:build e2e || checks
+
+package migrate
 
 import (
 	"context"
@@ -10,6 +12,7 @@ import (
 	"sync"
 
 	"ottla/test/harness"
+	"ottla/test/harness/e2e"
 	"ottla/test/kit/relay"
 )
 
@@ -27,11 +30,11 @@ func keepRunning(t *trial) {
 }
 
 func runThroughTakeovers(t *trial) {
-	cluster := &harness.Cluster{Binary: t.binary, Dir: t.dir, Store: t.file("store")}
-	t.cleanup(func() { _ = cluster.Close() }) // A crash fails the next round.
+	cluster := &harness.Cluster{Binary: t.Binary, Dir: t.Dir, Store: t.File("store")}
+	t.Cleanup(func() { _ = cluster.Close() }) // A crash fails the next round.
 	add := func(settings ...string) *harness.Broker {
-		b, err := cluster.Add(t.ctx, slices.Concat(fewShards, settings)...)
-		t.must(err)
+		b, err := cluster.Add(t.Ctx, slices.Concat(fewShards, settings)...)
+		t.Must(err)
 		return b
 	}
 	bootstrap := t.newAlias()
@@ -48,16 +51,16 @@ func runThroughTakeovers(t *trial) {
 	advertised.leadTo(second.Address)
 	app.send()
 	app.await(rebootstrapped)
-	t.logf("the clients refuse a broker with another node id at their leader's address")
+	t.Logf("the clients refuse a broker with another node id at their leader's address")
 	first.Kill()
 	app.awaitRecord()
-	t.logf("they continue when that broker has taken over")
+	t.Logf("they continue when that broker has taken over")
 
 	third := add()
 	bootstrap.leadTo(third.Address)
 	second.Kill()
 	app.round()
-	t.logf("they continue after a takeover by a broker at a new address")
+	t.Logf("they continue after a takeover by a broker at a new address")
 	app.Kill()
 }
 
@@ -65,7 +68,7 @@ func runThroughCutOver(t *trial) {
 	bootstrap := t.newAlias()
 	advertised := t.newAlias()
 	var controller string
-	t.must(harness.FreeAddresses(&controller))
+	t.Must(harness.FreeAddresses(&controller))
 	kafka := t.launchKafka("kafka", harness.KafkaOptions{
 		Controller: controller,
 		Settings:   []string{"advertised.listeners=PLAINTEXT://" + advertised.address + ",CONTROLLER://" + controller},
@@ -83,19 +86,19 @@ func runThroughCutOver(t *trial) {
 
 	advertised.leadTo(target.broker.Address)
 	app.send()
-	t.await("the producer to refuse Ottla", func() error {
+	t.Await("the producer to refuse Ottla", func() error {
 		_, found := app.Find("[Producer clientId=producer-1] " + rebootstrapped)
-		return unless(found, "it has not logged that")
+		return e2e.Unless(found, "it has not logged that")
 	})
 	ends := target.ends(runningTopic)
-	t.require(ends[0] == 1, "the topic ends at %v, but no client may write while it expects Kafka's cluster id", ends)
-	t.logf("the clients refuse Ottla at the address of Kafka's broker, while their bootstrap address leads to Kafka")
+	t.Require(ends[0] == 1, "the topic ends at %v, but no client may write while it expects Kafka's cluster id", ends)
+	t.Logf("the clients refuse Ottla at the address of Kafka's broker, while their bootstrap address leads to Kafka")
 
 	bootstrap.leadTo(target.broker.Address)
 	app.awaitRecord()
 	kafka.Kill()
 	app.round()
-	t.logf("they continue at the same offsets when their bootstrap address leads to Ottla")
+	t.Logf("they continue at the same offsets when their bootstrap address leads to Ottla")
 }
 
 // running is a process of Running.java.
@@ -108,29 +111,29 @@ type running struct {
 }
 
 func (t *trial) startRunning(name, bootstrap string, consumers ...string) *running {
-	jars, err := harness.KafkaClassPath(t.ctx, harness.KafkaVersion)
-	t.must(err)
+	jars, err := harness.KafkaClassPath(t.Ctx, harness.KafkaVersion)
+	t.Must(err)
 	args := []string{"-Dlog4j2.level=INFO", "-cp", jars, "test/migrate/Running.java", bootstrap, runningTopic}
-	cmd := exec.CommandContext(t.ctx, "java", slices.Concat(smallJVM, args, consumers)...)
+	cmd := exec.CommandContext(t.Ctx, "java", slices.Concat(smallJVM, args, consumers)...)
 	input, err := cmd.StdinPipe()
-	t.must(err)
-	p, err := harness.StartProcess(cmd, t.file(name+".log"))
-	t.must(err)
-	t.cleanup(p.Kill)
+	t.Must(err)
+	p, err := harness.StartProcess(cmd, t.File(name+".log"))
+	t.Must(err)
+	t.Cleanup(p.Kill)
 	return &running{Process: p, t: t, input: input, consumers: consumers}
 }
 
 func (r *running) await(text string) {
-	ctx, cancel := context.WithTimeout(r.t.ctx, waitMax)
+	ctx, cancel := context.WithTimeout(r.t.Ctx, waitMax)
 	defer cancel()
 	_, err := r.Await(ctx, text)
-	r.t.must(err)
+	r.t.Must(err)
 }
 
 // send starts to produce a record whose value is the offset that it must get.
 func (r *running) send() {
 	_, err := fmt.Fprintln(r.input, r.sent)
-	r.t.must(err)
+	r.t.Must(err)
 	r.sent++
 }
 
@@ -159,10 +162,10 @@ type alias struct {
 
 func (t *trial) newAlias() *alias {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	t.must(err)
-	t.cleanup(func() { _ = listener.Close() })
+	t.Must(err)
+	t.Cleanup(func() { _ = listener.Close() })
 	a := &alias{t: t, address: listener.Addr().String()}
-	a.ctx, a.cancel = context.WithCancel(t.ctx)
+	a.ctx, a.cancel = context.WithCancel(t.Ctx)
 	go func() {
 		for {
 			client, err := listener.Accept()
@@ -181,7 +184,7 @@ func (a *alias) leadTo(target string) {
 	defer a.mu.Unlock()
 	a.cancel()
 	a.target = target
-	a.ctx, a.cancel = context.WithCancel(a.t.ctx)
+	a.ctx, a.cancel = context.WithCancel(a.t.Ctx)
 }
 
 func (a *alias) serve(client net.Conn) {
