@@ -292,7 +292,7 @@ registry-long: ## The schema registry: the rules of Avro, Protobuf's indexes, it
 
 # LOGINS=-kafka makes Apache Kafka the server.
 logins: build ## Logins with the same files for Kafka's tools and Ottla's, and tokens that expire
-	$(GO) run ./test/logins $(LOGINS)
+	$(E2E) ./test/logins $(LOGINS)
 
 logins-long: ## logins with Apache Kafka as the server
 	$(MAKE) logins LOGINS=-kafka

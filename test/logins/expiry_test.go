@@ -1,18 +1,21 @@
-package main
+//go:build e2e
+
+package logins
 
 import (
 	"fmt"
 	"io"
-	"log"
 	"net/http"
 	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"ottla/internal/base/timing"
 	"ottla/test/harness"
+	"ottla/test/harness/e2e"
 )
 
 const (
@@ -28,79 +31,77 @@ func (l *lab) checkExpiries() {
 	unlisted := l.startOttla("unlisted", harness.Options{})
 	l.setTokenLife(tokenLife)
 	first := l.write("first-token", l.newToken())
-	defer l.renewTokenFile()()
+	l.renewTokenFile()
 	watches := map[string]string{}
-	files := map[string]string{"file": l.file("file.properties"), "endpoint": l.file("endpoint.properties")}
+	files := map[string]string{
+		"file":     l.oauth("file", "file://"+l.File("token"), "", "ssl.truststore.type=PKCS12"),
+		"endpoint": l.endpoint("endpoint"),
+	}
 	for name, file := range files {
 		watches[name] = l.address()
-		watch := l.start("watch-"+name,
-			exec.Command(l.binary, "investigate", "watch", "--config", file, "--listen", watches[name],
+		l.StartProcess("watch-"+name+".log",
+			exec.Command(l.Binary, "investigate", "watch", "--config", file, "--listen", watches[name],
 				"--interval", "1s", "--counter-every", "1s"))
-		defer watch.Kill()
 	}
-	l.startCopy(listed, l.file("endpoint.properties"))
+	l.startCopy(listed, files["endpoint"])
 	l.startCopy(unlisted, l.endpoint("unlisted"))
 	byCommand := l.tokenRequests("unlisted")
 	l.awaitScans(watches)
 
 	for round := 1; round <= expiries; round++ {
-		timing.Sleep(l.ctx, tokenLife+time.Second)
+		timing.Sleep(l.Ctx, tokenLife+time.Second)
 		l.sasl.cut()
 		l.awaitRecord(listed, l.produce(fmt.Sprint("after-expiry-", round)))
 		l.awaitScans(watches)
-		log.Printf("expiry %d: the copy, a watch with a token file and one with an endpoint have reconnected", round)
+		l.Logf("expiry %d: the copy, a watch with a token file and one with an endpoint have reconnected", round)
 	}
-	log.Printf("the first token no longer works: %s", l.refused(l.oauth("expired", "file://"+first, ""), "expired"))
-	l.run(l.binary, "migrate", "finish", "--topics", topic, "-b", listed.Address)
-	log.Print("the copy is finished")
+	l.Logf("the first token no longer works: %s", l.refused(l.oauth("expired", "file://"+first, ""), "expired"))
+	l.run(l.Binary, "migrate", "finish", "--topics", topic, "-b", listed.Address)
+	l.Logf("the copy is finished")
 
 	byBroker := l.tokenRequests("unlisted") - byCommand
-	l.require(byBroker == 0, "a broker that does not list the endpoint has called it %d times", byBroker)
-	l.require(!strings.Contains(l.records(unlisted), "after-expiry"), "a copy with an expired token has continued")
-	log.Print("the broker that does not list the endpoint has not called it, and its copy has paused")
+	l.Require(byBroker == 0, "a broker that does not list the endpoint has called it %d times", byBroker)
+	l.Require(!strings.Contains(l.records(unlisted), "after-expiry"), "a copy with an expired token has continued")
+	l.Logf("the broker that does not list the endpoint has not called it, and its copy has paused")
 }
 
-// renewTokenFile replaces the token file every second, until stop is called.
-func (l *lab) renewTokenFile() (stop func()) {
+// renewTokenFile replaces the token file every second, until the end of the test.
+func (l *lab) renewTokenFile() {
 	l.write("token", l.newToken())
-	done := make(chan struct{})
-	go func() {
-		for {
-			select {
-			case <-done:
-				return
-			case <-time.After(time.Second):
-				l.write("token", l.newToken())
-			}
+	var renewer sync.WaitGroup
+	l.Cleanup(renewer.Wait)
+	renewer.Go(func() {
+		for timing.Sleep(l.Ctx, time.Second) {
+			l.write("token", l.newToken())
 		}
-	}()
-	return func() { done <- struct{}{} }
+	})
 }
 
 // startCopy starts the copy of the topic. It tries again, because a token can expire first on a busy machine.
 func (l *lab) startCopy(target *harness.Broker, file string) {
-	l.await("the start of the copy", func() (string, bool) {
-		return l.try(l.binary, "migrate", "start", "--from-config", file, "--topics", topic, "-b", target.Address)
+	l.Await("the start of the copy", func() error {
+		out, ok := l.try(l.Binary, "migrate", "start", "--from-config", file, "--topics", topic, "-b", target.Address)
+		return e2e.Unless(ok, "%s", out)
 	})
 }
 
 // produce writes a record to the server, and returns its value.
 func (l *lab) produce(value string) string {
-	cmd := exec.CommandContext(l.ctx, l.binary, "produce", topic, "-b", l.plain)
+	cmd := exec.CommandContext(l.Ctx, l.Binary, "produce", topic, "-b", l.plain)
 	cmd.Stdin = strings.NewReader(value + "\n")
 	out, err := cmd.CombinedOutput()
-	l.require(err == nil, "%s: %v\n%s", cmd, err, out)
+	l.Require(err == nil, "%s: %v\n%s", cmd, err, out)
 	return value
 }
 
 func (l *lab) records(b *harness.Broker) string {
-	return l.run(l.binary, "consume", topic, "--from", "start", "-b", b.Address)
+	return l.run(l.Binary, "consume", topic, "--from", "start", "-b", b.Address)
 }
 
 func (l *lab) awaitRecord(b *harness.Broker, value string) {
-	l.await("the copy of "+value, func() (string, bool) {
+	l.Await("the copy of "+value, func() error {
 		records := l.records(b)
-		return records, strings.Contains(records, value)
+		return e2e.Unless(strings.Contains(records, value), "%s", records)
 	})
 }
 
@@ -111,8 +112,8 @@ func (l *lab) awaitScans(watches map[string]string) {
 		before[name] = scans(address)
 	}
 	for name, address := range watches {
-		l.await("the watch with the token "+name, func() (string, bool) {
-			return "see watch-" + name + ".log", scans(address) >= before[name]+2
+		l.Await("the watch with the token "+name, func() error {
+			return e2e.Unless(scans(address) >= before[name]+2, "see watch-%s.log", name)
 		})
 	}
 }

@@ -1,11 +1,11 @@
-package main
+//go:build e2e
+
+package logins
 
 import (
 	"fmt"
-	"log"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -53,11 +53,11 @@ func (l *lab) checkOwnIdentity() {
 	defer brokers.Close()
 	for _, variable := range users.environment() {
 		name, value, _ := strings.Cut(variable, "=")
-		l.must(os.Setenv(name, value))
+		l.Setenv(name, value)
 	}
 	// copyTo returns the logins that the source has seen after the command has exited, and thus from the broker.
 	copyTo := func(target *harness.Broker, options string) []string {
-		l.run(l.binary, "migrate", "start", "--topics", topic, "-b", target.Address, "--from-config",
+		l.run(l.Binary, "migrate", "start", "--topics", topic, "-b", target.Address, "--from-config",
 			l.properties("msk", "SASL_PLAINTEXT", "sasl.mechanism=AWS_MSK_IAM",
 				"sasl.client.callback.handler.class=software.amazon.msk.auth.iam.IAMClientCallbackHandler",
 				"sasl.jaas.config=software.amazon.msk.auth.iam.IAMLoginModule required "+options+";"))
@@ -74,11 +74,11 @@ func (l *lab) checkOwnIdentity() {
 	empty := l.startOttla("empty-lists", harness.Options{Env: brokers.environment()})
 	for _, options := range []string{"", withRole} {
 		logins := copyTo(empty, options)
-		l.require(signedBy(logins, "AKIAOFTHEUSER"), "want logins as the user, got %q", logins)
+		l.Require(signedBy(logins, "AKIAOFTHEUSER"), "want logins as the user, got %q", logins)
 	}
 	empty.Kill()
-	l.require(brokers.requests.Load() == 0, "with empty lists, the broker has requested its AWS credentials")
-	log.Print("with empty lists, a copy uses the user's AWS credentials, and the broker makes no request for its own")
+	l.Require(brokers.requests.Load() == 0, "with empty lists, the broker has requested its AWS credentials")
+	l.Logf("with empty lists, a copy uses the user's AWS credentials, and the broker makes no request for its own")
 
 	// This also shows that the mock would have seen such a request.
 	allowed := l.startOttla("filled-lists", harness.Options{
@@ -87,7 +87,7 @@ func (l *lab) checkOwnIdentity() {
 	})
 	logins := copyTo(allowed, withRole)
 	allowed.Kill()
-	l.require(signedBy(logins, "AKIAOFTHEBROKER") && brokers.requests.Load() > 0,
+	l.Require(signedBy(logins, "AKIAOFTHEBROKER") && brokers.requests.Load() > 0,
 		"want logins as the broker, got %q", logins)
-	log.Print("with the host and the role listed, the broker uses its own identity")
+	l.Logf("with the host and the role listed, the broker uses its own identity")
 }

@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package logins
 
 import (
 	"bytes"
@@ -29,11 +31,12 @@ type front struct {
 func (l *lab) startFront(msk bool) *front {
 	f := &front{address: l.address(), backend: l.address()}
 	listener, err := net.Listen("tcp", f.address)
-	l.must(err)
+	l.Must(err)
+	l.Cleanup(func() { _ = listener.Close() }) // The server closes the relayed connections.
 	go func() {
 		for {
 			conn, err := listener.Accept()
-			l.must(err)
+			l.Must(err)
 			f.mu.Lock()
 			f.conns = append(f.conns, conn)
 			f.mu.Unlock()

@@ -1,11 +1,12 @@
-package main
+//go:build e2e
+
+package logins
 
 import (
 	"bytes"
 	"crypto/tls"
 	_ "embed"
 	"encoding/json"
-	"log"
 	"net"
 	"net/http"
 	"os"
@@ -42,7 +43,7 @@ var (
 
 // createStores has keytool write all the stores that the servers and clients use.
 func (l *lab) createStores() {
-	l.must(harness.WriteCertificates(l.dir, "app"))
+	l.Must(harness.WriteCertificates(l.Dir, "app"))
 	keytool := func(args string) {
 		l.run("keytool", strings.Fields("-J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC -noprompt "+args)...)
 	}
@@ -50,10 +51,10 @@ func (l *lab) createStores() {
 		"broker": {storePassword, keyPassword},
 		"client": {"grüße-secret", "ключ€-secret"},
 	} {
-		pair, err := tls.LoadX509KeyPair(l.file(name+".crt"), l.file(name+".key"))
-		l.must(err)
+		pair, err := tls.LoadX509KeyPair(l.File(name+".crt"), l.File(name+".key"))
+		l.Must(err)
 		p12, err := pkcs12.Modern2023.Encode(pair.PrivateKey, pair.Leaf, nil, storePassword)
-		l.must(err)
+		l.Must(err)
 		l.write(name+".p12", string(p12))
 		keytool("-importkeystore -srckeystore " + name + ".p12 -srcstorepass " + storePassword +
 			" -srcalias 1 -destalias " + name + " -deststoretype JKS -destkeystore " + name +
@@ -70,22 +71,22 @@ func (l *lab) createStores() {
 // startEndpoint installs oauth2-mock-server if it is missing, and starts it.
 func (l *lab) startEndpoint() {
 	cache, err := filepath.Abs("test/compat/.cache/logins")
-	l.must(err)
+	l.Must(err)
 	if installed, _ := os.ReadFile(filepath.Join(cache, "installed.json")); !bytes.Equal(installed, packageJSON) {
-		l.must(os.MkdirAll(cache, 0o755))
-		l.must(os.WriteFile(filepath.Join(cache, "package.json"), packageJSON, 0o644))
+		l.Must(os.MkdirAll(cache, 0o755))
+		l.Must(os.WriteFile(filepath.Join(cache, "package.json"), packageJSON, 0o644))
 		l.run("npm", "install", "--prefix", cache, "--ignore-scripts", "--no-audit", "--no-fund")
-		l.must(os.WriteFile(filepath.Join(cache, "installed.json"), packageJSON, 0o644))
+		l.Must(os.WriteFile(filepath.Join(cache, "installed.json"), packageJSON, 0o644))
 	}
 	address := l.address()
 	_, port, err := net.SplitHostPort(address)
-	l.must(err)
+	l.Must(err)
 	l.tokenURL = "http://" + address + "/token"
 	l.setTokenLife(time.Hour)
-	cmd := exec.Command("node", l.write("endpoint.cjs", endpointScript), port, clientSecret, l.dir)
+	cmd := exec.Command("node", l.write("endpoint.cjs", endpointScript), port, clientSecret, l.Dir)
 	cmd.Env = append(os.Environ(), "NODE_PATH="+filepath.Join(cache, "node_modules"))
-	_, err = l.start("endpoint", cmd).Await(l.ctx, "ready")
-	l.must(err)
+	_, err = l.StartProcess("endpoint.log", cmd).Await(l.Ctx, "ready")
+	l.Must(err)
 	l.write("token", l.newToken())
 }
 
@@ -93,25 +94,25 @@ func (l *lab) setTokenLife(d time.Duration) { l.write("life", strconv.Itoa(int(d
 
 func (l *lab) newToken() string {
 	form := strings.NewReader("grant_type=client_credentials&scope=kafka")
-	request, err := http.NewRequestWithContext(l.ctx, http.MethodPost, l.tokenURL, form)
-	l.must(err)
+	request, err := http.NewRequestWithContext(l.Ctx, http.MethodPost, l.tokenURL, form)
+	l.Must(err)
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	request.SetBasicAuth("file", clientSecret)
 	response, err := http.DefaultClient.Do(request)
-	l.must(err)
+	l.Must(err)
 	defer response.Body.Close()
 	var body struct {
 		Token string `json:"access_token"`
 	}
-	l.must(json.NewDecoder(response.Body).Decode(&body))
-	l.require(body.Token != "", "the endpoint returned no token: %s", response.Status)
+	l.Must(json.NewDecoder(response.Body).Decode(&body))
+	l.Require(body.Token != "", "the endpoint returned no token: %s", response.Status)
 	return body.Token
 }
 
 // tokenRequests returns the number of requests that the endpoint has had from a client id.
 func (l *lab) tokenRequests(id string) int {
-	text, err := os.ReadFile(l.file("requests"))
-	l.must(err)
+	text, err := os.ReadFile(l.File("requests"))
+	l.Must(err)
 	return len(slices.DeleteFunc(strings.Fields(string(text)), func(s string) bool { return s != id }))
 }
 
@@ -122,14 +123,14 @@ func (l *lab) startServer() {
 	l.sasl = l.startFront(false)
 	l.msk = l.startFront(true)
 	listeners := []string{"SSL://" + l.ssl, "SASL_SSL://" + l.sasl.backend, "MSK://" + l.msk.backend}
-	keys := "file://" + l.file("keys.json")
+	keys := "file://" + l.File("keys.json")
 	const protocols = "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL,MSK:PLAINTEXT"
 	const oauth = "listener.name.sasl_ssl.oauthbearer."
 	settings := []string{
 		"advertised.listeners=PLAINTEXT://" + l.plain + ",SSL://" + l.ssl + ",SASL_SSL://" + l.sasl.address +
 			",MSK://" + l.msk.address,
-		"ssl.keystore.location=" + l.file("broker.jks"), "ssl.keystore.password=" + storePassword,
-		"ssl.key.password=" + keyPassword, "ssl.truststore.location=" + l.file("trust.jks"),
+		"ssl.keystore.location=" + l.File("broker.jks"), "ssl.keystore.password=" + storePassword,
+		"ssl.key.password=" + keyPassword, "ssl.truststore.location=" + l.File("trust.jks"),
 		"listener.name.ssl.ssl.client.auth=required", "sasl.enabled.mechanisms=SCRAM-SHA-512,OAUTHBEARER",
 		"listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=" + scramModule + " required;",
 		oauth + "sasl.jaas.config=" + oauthPackage + "OAuthBearerLoginModule required;",
@@ -138,23 +139,23 @@ func (l *lab) startServer() {
 		"sasl.oauthbearer.expected.audience=kafka", "sasl.oauthbearer.expected.issuer=logins",
 	}
 	if l.kafka {
-		k, err := harness.StartKafka(l.ctx, harness.KafkaOptions{
-			Dir:       l.file("kafka"),
+		k, err := harness.StartKafka(l.Ctx, harness.KafkaOptions{
+			Dir:       l.File("kafka"),
 			Address:   l.plain,
 			Listeners: listeners,
 			Settings:  slices.Concat(harness.KafkaSmall, settings, []string{protocols + ",CONTROLLER:PLAINTEXT"}),
 			Users:     []string{"app:" + userPassword},
 			JVM:       []string{"-Xmx512m", "-XX:TieredStopAtLevel=1", allowedURLs + keys},
 		})
-		l.must(err)
-		l.processes = append(l.processes, k.Process)
-		log.Printf("the server is Apache Kafka %s, with JKS stores", k.Version)
+		l.Must(err)
+		l.Cleanup(k.Kill)
+		l.Logf("the server is Apache Kafka %s, with JKS stores", k.Version)
 	} else {
 		l.startOttla("server", harness.Options{
 			Listeners: append(listeners, "PLAINTEXT://"+l.plain),
 			Settings:  append(settings, protocols, "bootstrap.user=app:"+userPassword),
 		})
-		log.Print("the server is Ottla, with JKS stores")
+		l.Logf("the server is Ottla, with JKS stores")
 	}
-	l.run(l.binary, "topic", "create", topic, "--partitions", "1", "-b", l.plain)
+	l.run(l.Binary, "topic", "create", topic, "--partitions", "1", "-b", l.plain)
 }
