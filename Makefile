@@ -285,7 +285,7 @@ mirrormaker: build ## The recipes for MirrorMaker, and the survey of two version
 REGISTRY ?= clients failover
 
 registry: build ## The schema registry with real serializers, and under kills
-	$(GO) run ./test/registry $(REGISTRY)
+	$(E2E) ./test/registry $(REGISTRY)
 
 registry-long: ## The schema registry: the rules of Avro, Protobuf's indexes, its memory, and more kills
 	$(MAKE) registry REGISTRY="-for $(call soak,30)s avro indexes memory failover"

@@ -1,7 +1,8 @@
-package main
+//go:build e2e
+
+package registry
 
 import (
-	"log"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -21,7 +22,7 @@ func (l *lab) indexes() { l.checkIndexes(l.start("broker", ""), indexFilesMany) 
 // warns of exactly those lookups that cannot have the sender's message indexes.
 func (l *lab) checkIndexes(s *server, files int) {
 	l.prepare("python")
-	written := l.run("", cache+"python/bin/python", here+"indexes.py", s.url, s.Address, l.dir, strconv.Itoa(files))
+	written := l.run("", cache+"python/bin/python", here+"indexes.py", s.url, s.Address, l.Dir, strconv.Itoa(files))
 	read := slices.Collect(strings.Lines(l.ottla(s, "", "consume", "indexes")))
 	var shifted, warned []string
 	records := 0
@@ -31,18 +32,18 @@ func (l *lab) checkIndexes(s *server, files int) {
 			shifted = append(shifted, subject)
 			continue
 		}
-		l.require(records < len(read), "consume printed only %d records", len(read))
-		l.require(strings.Contains(read[records], `"`+mark+`":7`),
+		l.Require(records < len(read), "consume printed only %d records", len(read))
+		l.Require(strings.Contains(read[records], `"`+mark+`":7`),
 			"%s: wrote %s, read %s", subject, mark, read[records])
 		records++
 	}
-	brokerLog := must(os.ReadFile(filepath.Join(l.dir, "broker.log")))
+	brokerLog := must(os.ReadFile(filepath.Join(l.Dir, "broker.log")))
 	for _, match := range shiftedLookup.FindAllStringSubmatch(string(brokerLog), -1) {
 		warned = append(warned, match[1])
 	}
 	shifted = slices.Compact(shifted)
-	l.require(records > 0 && len(shifted) > 0,
+	l.Require(records > 0 && len(shifted) > 0,
 		"the files cover %d records and %d shifted lookups", records, len(shifted))
-	l.require(slices.Equal(warned, shifted), "the broker warned of the lookups in %q, want %q", warned, shifted)
-	log.Printf("%d files: %d records are read as the type that was written; %d subjects with shifted lookups have a warning", files, records, len(shifted))
+	l.Require(slices.Equal(warned, shifted), "the broker warned of the lookups in %q, want %q", warned, shifted)
+	l.Logf("%d files: %d records are read as the type that was written; %d subjects with shifted lookups have a warning", files, records, len(shifted))
 }

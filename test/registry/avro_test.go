@@ -1,9 +1,10 @@
-package main
+//go:build e2e
+
+package registry
 
 import (
 	"encoding/json"
 	"fmt"
-	"log"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -164,9 +165,9 @@ func (l *lab) avro() {
 		}
 		pairs = append(pairs, pair[0]+"\t"+pair[1])
 	}
-	in := filepath.Join(l.dir, "pairs")
-	out := filepath.Join(l.dir, "verdicts")
-	l.must(os.WriteFile(in, []byte(strings.Join(pairs, "\n")), 0o600))
+	in := filepath.Join(l.Dir, "pairs")
+	out := filepath.Join(l.Dir, "verdicts")
+	l.Must(os.WriteFile(in, []byte(strings.Join(pairs, "\n")), 0o600))
 	l.prepare("java")
 	l.run("", "java", "-XX:TieredStopAtLevel=1", "-cp", cache+"java/libs/*", here+"Pairs.java", in, out)
 	s := l.start("broker", "")
@@ -175,9 +176,9 @@ func (l *lab) avro() {
 	for i, want := range strings.Fields(string(must(os.ReadFile(out)))) {
 		reader, writer, _ := strings.Cut(pairs[i], "\t")
 		var result sr.CheckCompatibilityResult
-		_, err := s.RegisterSchema(l.ctx, fmt.Sprint(i), sr.Schema{Schema: writer}, -1, -1)
+		_, err := s.RegisterSchema(l.Ctx, fmt.Sprint(i), sr.Schema{Schema: writer}, -1, -1)
 		if err == nil {
-			result, err = s.CheckCompatibility(sr.WithParams(l.ctx, sr.Verbose), fmt.Sprint(i), 1,
+			result, err = s.CheckCompatibility(sr.WithParams(l.Ctx, sr.Verbose), fmt.Sprint(i), 1,
 				sr.Schema{Schema: reader})
 		}
 		sameVerdict := err == nil && fmt.Sprint(result.Is) == want
@@ -188,12 +189,12 @@ func (l *lab) avro() {
 		}
 		differing++
 		if differing <= 5 {
-			log.Printf("Java has %s, and Ottla %v, %v\nreader: %s\nwriter: %s", want, result, err, reader, writer)
+			l.Logf("Java has %s, and Ottla %v, %v\nreader: %s\nwriter: %s", want, result, err, reader, writer)
 		}
 	}
-	log.Printf("%d pairs: both have %d as compatible, %d as incompatible and %d as invalid; %d differ",
+	l.Logf("%d pairs: both have %d as compatible, %d as incompatible and %d as invalid; %d differ",
 		len(pairs), agreed["true"], agreed["false"], agreed["invalid"], differing)
 	enough := min(agreed["true"], agreed["false"]) >= 500 && agreed["true"]+agreed["false"] >= 2000
-	l.require(differing == 0 && enough, "want no difference, and 2,000 valid pairs of both kinds")
+	l.Require(differing == 0 && enough, "want no difference, and 2,000 valid pairs of both kinds")
 	l.avroValidity(s)
 }

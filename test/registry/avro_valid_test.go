@@ -1,10 +1,11 @@
-package main
+//go:build e2e
+
+package registry
 
 import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"log"
 	"maps"
 	"math/rand/v2"
 	"net/http"
@@ -117,12 +118,12 @@ func (l *lab) javaForms(texts []string) []string {
 	for _, text := range texts {
 		lines = append(base64.StdEncoding.AppendEncode(lines, []byte(text)), '\n')
 	}
-	in := filepath.Join(l.dir, "texts")
-	out := filepath.Join(l.dir, "forms")
-	l.must(os.WriteFile(in, lines, 0o600))
+	in := filepath.Join(l.Dir, "texts")
+	out := filepath.Join(l.Dir, "forms")
+	l.Must(os.WriteFile(in, lines, 0o600))
 	l.run("", "java", "-XX:TieredStopAtLevel=1", "-cp", cache+"java/libs/*", here+"Forms.java", in, out)
 	forms := strings.Fields(string(must(os.ReadFile(out))))
-	l.require(len(forms) == len(texts), "Java has judged %d of %d schemas", len(forms), len(texts))
+	l.Require(len(forms) == len(texts), "Java has judged %d of %d schemas", len(forms), len(texts))
 	return forms
 }
 
@@ -138,16 +139,16 @@ func (l *lab) avroValidity(s *server) {
 	differ := func(format string, args ...any) {
 		differing++
 		if differing <= 5 {
-			log.Printf(format, args...)
+			l.Logf(format, args...)
 		}
 	}
 	for i, form := range l.javaForms(texts) {
-		id, err := s.RegisterSchema(l.ctx, fmt.Sprint("text", i), sr.Schema{Schema: texts[i]}, -1, -1)
+		id, err := s.RegisterSchema(l.Ctx, fmt.Sprint("text", i), sr.Schema{Schema: texts[i]}, -1, -1)
 		switch {
 		case form == "invalid" && hasStatus(err, http.StatusUnprocessableEntity):
 			refused++
 		case form != "invalid" && err == nil:
-			served = append(served, must(s.SchemaByID(l.ctx, id)).Schema)
+			served = append(served, must(s.SchemaByID(l.Ctx, id)).Schema)
 			wanted = append(wanted, form)
 		default:
 			differ("seed %d: Java has %s, and Ottla %v\n%s", i, form, err, texts[i])
@@ -158,7 +159,7 @@ func (l *lab) avroValidity(s *server) {
 			differ("the served text is not JSON, or has the form %s instead of %s\n%s", form, wanted[i], served[i])
 		}
 	}
-	log.Printf("%d schemas: both accept %d and refuse %d; %d differ", len(texts), len(served), refused, differing)
-	l.require(differing == 0 && min(len(served), refused) >= avroTexts/4,
+	l.Logf("%d schemas: both accept %d and refuse %d; %d differ", len(texts), len(served), refused, differing)
+	l.Require(differing == 0 && min(len(served), refused) >= avroTexts/4,
 		"want no difference, and a quarter each of valid and invalid schemas")
 }

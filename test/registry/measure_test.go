@@ -1,11 +1,12 @@
-package main
+//go:build e2e
+
+package registry
 
 import (
 	"bufio"
 	"encoding/json"
 	"fmt"
 	"io"
-	"log"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -57,33 +58,33 @@ func (l *lab) memory() {
 		value := must(json.Marshal(object{
 			"subject": subject, "version": 1, "id": id, "schema": typical(id).Schema, "deleted": false,
 		}))
-		client.Produce(l.ctx, kgo.KeySliceRecord([]byte(key), value), func(_ *kgo.Record, err error) { l.must(err) })
+		client.Produce(l.Ctx, kgo.KeySliceRecord([]byte(key), value), func(_ *kgo.Record, err error) { l.Must(err) })
 	}
-	l.must(client.Flush(l.ctx))
+	l.Must(client.Flush(l.Ctx))
 	client.Close()
-	l.must(s.Stop(l.ctx))
+	l.Must(s.Stop(l.Ctx))
 	l.restart(s, "schema.registry.listener="+strings.TrimPrefix(s.url, "http://"))
 	ready, _ := s.Find("msg=ready")
 	before := residentMB(s.Pid(), "VmRSS")
-	log.Printf("with %d versions of 1 KB, the broker is ready after %v with %.0f MB",
+	l.Logf("with %d versions of 1 KB, the broker is ready after %v with %.0f MB",
 		versions, ready.At.Sub(s.Started).Round(time.Millisecond), before)
 	step := func(name string, try func() error) {
 		start := time.Now()
 		used := processorTime(s.Pid())
-		l.await(name, func() error {
+		l.Await(name, func() error {
 			err := try()
-			l.require(err == nil || hasStatus(err, http.StatusServiceUnavailable), "%s: %v", name, err)
+			l.Require(err == nil || hasStatus(err, http.StatusServiceUnavailable), "%s: %v", name, err)
 			return err
 		})
-		log.Printf("%s: %v, of which %v are processor time; memory has grown by %.0f MB at most", name,
+		l.Logf("%s: %v, of which %v are processor time; memory has grown by %.0f MB at most", name,
 			time.Since(start).Round(time.Millisecond), processorTime(s.Pid())-used, residentMB(s.Pid(), "VmHWM")-before)
 	}
 	step("the first lookup", func() error { return l.wantID(s, versions) })
 	step("the first new version", func() error {
 		used := processorTime(s.Pid())
-		id, err := s.RegisterSchema(l.ctx, "new", typical(versions-1), -1, -1)
-		l.require(err != nil || id == versions-1, "a known schema has got the id %d, want %d", id, versions-1)
-		l.require(processorTime(s.Pid())-used < time.Second, "a new version needs more than 1 s of processor time")
+		id, err := s.RegisterSchema(l.Ctx, "new", typical(versions-1), -1, -1)
+		l.Require(err != nil || id == versions-1, "a known schema has got the id %d, want %d", id, versions-1)
+		l.Require(processorTime(s.Pid())-used < time.Second, "a new version needs more than 1 s of processor time")
 		return err
 	})
 	step("20,000 lookups of other ids", func() (err error) {
@@ -92,12 +93,12 @@ func (l *lab) memory() {
 		}
 		return err
 	})
-	l.require(residentMB(s.Pid(), "VmHWM")-before <= growthMax, "memory has grown by more than %d MB", growthMax)
+	l.Require(residentMB(s.Pid(), "VmHWM")-before <= growthMax, "memory has grown by more than %d MB", growthMax)
 }
 
 func (l *lab) wantID(s *server, id int) error {
-	got, err := s.SchemaByID(l.ctx, id)
-	l.require(err != nil || got.Schema == typical(id).Schema, "the id %d names %s", id, got.Schema)
+	got, err := s.SchemaByID(l.Ctx, id)
+	l.Require(err != nil || got.Schema == typical(id).Schema, "the id %d names %s", id, got.Schema)
 	return err
 }
 
@@ -108,7 +109,7 @@ func (l *lab) speed() {
 	names, servers, pids := []string{"Karapace", "Ottla"}, []*server{karapace, ottla}, []int{process.Pid(), ottla.Pid()}
 	for _, s := range servers {
 		for id := 1; id <= schemas; id++ {
-			l.require(must(s.RegisterSchema(l.ctx, fmt.Sprint("s", id), typical(id), -1, -1)) == id,
+			l.Require(must(s.RegisterSchema(l.Ctx, fmt.Sprint("s", id), typical(id), -1, -1)) == id,
 				"want the id %d", id)
 		}
 	}
@@ -121,12 +122,12 @@ func (l *lab) speed() {
 		used[i] += processorTime(pids[i]) - before
 	}
 	for i, name := range names {
-		log.Printf("%s: %.0f lookups/s, with %v of processor time for each", name,
-			float64(count[i])/(rounds*l.duration).Seconds(),
+		l.Logf("%s: %.0f lookups/s, with %v of processor time for each", name,
+			float64(count[i])/(rounds**duration).Seconds(),
 			(used[i] / time.Duration(count[i])).Round(100*time.Nanosecond))
 	}
-	log.Printf("Ottla has %.1f times the rate", float64(count[1])/float64(count[0]))
-	l.require(count[1] >= ratioMin*count[0], "want at least %d times", ratioMin)
+	l.Logf("Ottla has %.1f times the rate", float64(count[1])/float64(count[0]))
+	l.Require(count[1] >= ratioMin*count[0], "want at least %d times", ratioMin)
 }
 
 // lookUp requests random ids on eight connections, and returns the number of responses.
@@ -134,19 +135,19 @@ func (l *lab) lookUp(s *server, ids int) int64 {
 	var count atomic.Int64
 	var clients sync.WaitGroup
 	address := strings.TrimPrefix(s.url, "http://")
-	end := time.Now().Add(l.duration)
+	end := time.Now().Add(*duration)
 	for range 8 {
 		clients.Go(func() {
 			conn := must(net.Dial("tcp", address))
 			defer conn.Close()
-			l.must(conn.SetDeadline(end.Add(waitMax)))
+			l.Must(conn.SetDeadline(end.Add(waitMax)))
 			for in := bufio.NewReader(conn); time.Now().Before(end); count.Add(1) {
 				must(fmt.Fprintf(conn, "GET /schemas/ids/%d HTTP/1.1\r\nHost: %s\r\n\r\n", 1+rand.IntN(ids), address))
 				resp, err := http.ReadResponse(in, nil)
-				l.must(err)
-				l.require(resp.StatusCode == http.StatusOK && must(io.Copy(io.Discard, resp.Body)) > 1000,
+				l.Must(err)
+				l.Require(resp.StatusCode == http.StatusOK && must(io.Copy(io.Discard, resp.Body)) > 1000,
 					"a lookup has status %d, or no schema", resp.StatusCode)
-				l.must(resp.Body.Close())
+				l.Must(resp.Body.Close())
 			}
 		})
 	}

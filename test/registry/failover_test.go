@@ -1,10 +1,11 @@
-package main
+//go:build e2e
+
+package registry
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
 	"math/rand/v2"
 	"net/http"
 	"path/filepath"
@@ -42,17 +43,18 @@ func (g *ledger) size() int {
 func (l *lab) failover() {
 	var brokers []*server
 	for i := range 3 {
-		brokers = append(brokers, l.start(fmt.Sprint("broker", i+1), filepath.Join(l.dir, "store"), "store.volumes=3"))
+		brokers = append(brokers, l.start(fmt.Sprint("broker", i+1), filepath.Join(l.Dir, "store"), "store.volumes=3"))
 	}
 	g := &ledger{schemas: map[int]string{}}
-	ctx, stop := context.WithCancel(l.ctx)
+	ctx, stop := context.WithCancel(l.Ctx)
+	defer stop()
 	var writers sync.WaitGroup
 	for i := range 6 {
 		writers.Go(func() { l.registerUntil(ctx, brokers[i%3].Client, g) })
 	}
 	progress := func() {
 		want := g.size() + 40
-		l.await("registrations", func() error {
+		l.Await("registrations", func() error {
 			if g.size() < want {
 				return errors.New("too few have succeeded")
 			}
@@ -60,7 +62,7 @@ func (l *lab) failover() {
 		})
 	}
 	kills := 0
-	for start := time.Now(); kills < 2 || time.Since(start) < l.duration; kills++ {
+	for start := time.Now(); kills < 2 || time.Since(start) < *duration; kills++ {
 		progress()
 		leader := l.leader(brokers)
 		leader.Kill()
@@ -70,10 +72,10 @@ func (l *lab) failover() {
 	stop()
 	writers.Wait()
 	for i, id := range g.ids {
-		got := must(brokers[i%3].SchemaByID(l.ctx, id)).Schema
-		l.require(got == g.schemas[id], "the id %d was returned for %s, but names %s", id, g.schemas[id], got)
+		got := must(brokers[i%3].SchemaByID(l.Ctx, id)).Schema
+		l.Require(got == g.schemas[id], "the id %d was returned for %s, but names %s", id, g.schemas[id], got)
 	}
-	log.Printf("%d kills of the leader; %d registrations returned %d ids, each of which still names its schema; %d got status 503, and the slowest took %v",
+	l.Logf("%d kills of the leader; %d registrations returned %d ids, each of which still names its schema; %d got status 503, and the slowest took %v",
 		kills, g.responses, len(g.ids), g.refused, g.slowest.Round(time.Millisecond))
 }
 
@@ -82,10 +84,12 @@ func (l *lab) registerUntil(ctx context.Context, client *sr.Client, g *ledger) {
 	for timing.Sleep(ctx, 20*time.Millisecond) {
 		schema := numbered(g.size() + rand.IntN(100))
 		start := time.Now()
-		id, err := client.RegisterSchema(l.ctx, fmt.Sprint("subject", rand.IntN(5)), schema, -1, -1)
+		id, err := client.RegisterSchema(l.Ctx, fmt.Sprint("subject", rand.IntN(5)), schema, -1, -1)
 		isDown := err != nil && !errors.As(err, new(*sr.ResponseError))
-		l.require(err == nil || isDown || hasStatus(err, http.StatusServiceUnavailable),
+		l.Require(err == nil || isDown || hasStatus(err, http.StatusServiceUnavailable),
 			"a registration failed: %v", err)
+		var named string
+		var earlier int
 		g.Lock()
 		g.slowest = max(g.slowest, time.Since(start))
 		if err == nil {
@@ -94,26 +98,27 @@ func (l *lab) registerUntil(ctx context.Context, client *sr.Client, g *ledger) {
 				g.schemas[id] = schema.Schema
 				g.ids = append(g.ids, id)
 			}
-			l.require(g.schemas[id] == schema.Schema, "the id %d names both %s and %s",
-				id, g.schemas[id], schema.Schema)
-			id = g.ids[rand.IntN(len(g.ids))]
+			named = g.schemas[id]
+			earlier = g.ids[rand.IntN(len(g.ids))]
 		} else if !isDown {
 			g.refused++
 		}
 		g.Unlock()
 		if err == nil {
-			_, err = client.SchemaByID(l.ctx, id)
-			l.require(!hasStatus(err, http.StatusNotFound), "the id %d has vanished", id)
+			// A failure exits the goroutine, so it must not hold the lock.
+			l.Require(named == schema.Schema, "the id %d names both %s and %s", id, named, schema.Schema)
+			_, err = client.SchemaByID(l.Ctx, earlier)
+			l.Require(!hasStatus(err, http.StatusNotFound), "the id %d has vanished", earlier)
 		}
 	}
 }
 
 // leader returns the broker that leads the registry's topic.
 func (l *lab) leader(brokers []*server) (leader *server) {
-	l.await("a leader", func() error {
+	l.Await("a leader", func() error {
 		client := brokers[0].kafka()
 		defer client.Close()
-		metadata, err := kadm.NewClient(client).Metadata(l.ctx, "_schemas")
+		metadata, err := kadm.NewClient(client).Metadata(l.Ctx, "_schemas")
 		if err != nil {
 			return err
 		}
