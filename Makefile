@@ -179,7 +179,7 @@ compat: build ## Real clients and Kafka's tools against one broker
 
 clients: ## compat, and Kafka Streams under kills
 	$(MAKE) compat
-	$(GO) run ./test/streamscheck short
+	$(E2E) ./test/streamscheck short
 
 clients-long: build ## compat with all readers and logins of each client, transactions under kills, and a storm
 	LONG_TESTS=1 bash test/compat/run.sh bin/ottla
@@ -188,7 +188,7 @@ scripts-long: build ## All cases of compat for Kafka's scripts
 	LONG_TESTS=1 bash test/compat/run.sh bin/ottla -parts tools
 
 streams-long: build ## Kafka Streams on one broker, on a cluster, during a migration, and while a broker is replaced
-	$(GO) run ./test/streamscheck single cluster migrate replace
+	$(E2E) ./test/streamscheck single cluster migrate replace
 
 streams-suite: build ## Apache Kafka's own integration tests of Streams and of kafka-streams-groups.sh
 	test/compat/suites/run.sh bin/ottla streams

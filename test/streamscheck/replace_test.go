@@ -1,7 +1,8 @@
-package main
+//go:build e2e
+
+package streamscheck
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,46 +17,44 @@ import (
 // metadata, so they expect two different former ids at its address when they write at the end.
 func replace(t *trial) {
 	const topic, partitions, each, replacements = "replace", "6", 12, 2
-	c := &harness.Cluster{Binary: *binary, Dir: t.dir, Store: t.file("store")}
-	t.cleanups = append(t.cleanups, func() { _ = c.Close() }) // closeBrokers reports crashes.
+	c := &harness.Cluster{Binary: t.Binary, Dir: t.Dir, Store: t.File("store")}
+	t.Cleanup(func() { _ = c.Close() }) // closeBrokers reports crashes.
 	for range 2 {
-		_, err := c.Add(t.ctx, "store.volumes=2")
-		t.must(err)
+		_, err := c.Add(t.Ctx, "store.volumes=2")
+		t.Must(err)
 	}
 	address := c.Brokers[0].Address
-	t.output(*binary, "topic", "create", topic, "-p", partitions, "-b", address)
+	t.CombinedOutput(t.Binary, "topic", "create", topic, "-p", partitions, "-b", address)
 	t.awaitLeaders(c, topic)
 
 	args := t.java("info", "test/streamscheck/IdleProducers.java", address, topic, partitions)
 	cmd := exec.Command(args[0], args[1:]...)
 	commands, err := cmd.StdinPipe()
-	t.must(err)
-	producers, err := harness.StartProcess(cmd, t.file("producers.log"))
-	t.must(err)
-	t.cleanups = append(t.cleanups, producers.Kill)
+	t.Must(err)
+	producers := t.StartProcess("producers.log", cmd)
 	for round := 1; round <= replacements; round++ {
 		_, err = fmt.Fprintln(commands, each)
-		t.must(err)
+		t.Must(err)
 		t.awaitLine(producers, fmt.Sprintf("idle producers: %d.", round*each))
 		c.Brokers[1].Kill()
-		t.must(os.RemoveAll(c.Brokers[1].Data))
+		t.Must(os.RemoveAll(c.Brokers[1].Data))
 		t.relaunch(c, topic)
-		t.logf("%d producers are idle; replaced the broker at %s", round*each, c.Brokers[1].Address)
+		t.Logf("%d producers are idle; replaced the broker at %s", round*each, c.Brokers[1].Address)
 	}
 	t.relaunch(c, topic)
 
-	t.must(commands.Close())
+	t.Must(commands.Close())
 	t.expect("IdleProducers", t.awaitLine(producers, "result: "), "result: 0 of")
 	// The client survives some rebootstraps by chance.
 	if line, found := producers.Find("Rebootstrap requested"); found {
-		t.must(fmt.Errorf("a producer was sent back to its bootstrap address: %s", line.Text))
+		t.Fatalf("a producer was sent back to its bootstrap address: %s", line.Text)
 	}
 	t.closeBrokers(c)
 }
 
 // relaunch restarts the second broker, and waits until it has a volume again.
 func (t *trial) relaunch(c *harness.Cluster, topic string) {
-	t.must(c.Relaunch(1))
+	t.Must(c.Relaunch(1))
 	t.awaitLine(c.Brokers[1].Process, "msg=ready")
 	t.awaitLeaders(c, topic)
 }
@@ -64,7 +63,9 @@ func (t *trial) relaunch(c *harness.Cluster, topic string) {
 // the status entries of replaced brokers.
 func (t *trial) awaitLeaders(c *harness.Cluster, topic string) {
 	for _, address := range c.Addresses() {
-		t.await("a leader on each broker", func(ctx context.Context) error {
+		t.Await("a leader on each broker", func() error {
+			ctx, cancel := t.Step()
+			defer cancel()
 			client, err := kgo.NewClient(kgo.SeedBrokers(address))
 			if err != nil {
 				return err
@@ -88,9 +89,9 @@ func (t *trial) awaitLeaders(c *harness.Cluster, topic string) {
 }
 
 func (t *trial) awaitLine(p *harness.Process, text string) string {
-	ctx, cancel := context.WithTimeout(t.ctx, *waitMax)
+	ctx, cancel := t.Step()
 	defer cancel()
 	line, err := p.Await(ctx, text)
-	t.must(err)
+	t.Must(err)
 	return line.Text
 }

@@ -1,7 +1,8 @@
-package main
+//go:build e2e
+
+package streamscheck
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,26 +23,26 @@ const inMemory = "dsl.store.suppliers.class=org.apache.kafka.streams.state.Built
 
 // startBrokers starts a single broker, or a cluster with a volume for each of n brokers.
 func (t *trial) startBrokers(n int) *harness.Cluster {
-	c := &harness.Cluster{Binary: *binary, Dir: t.dir}
-	t.cleanups = append(t.cleanups, func() { _ = c.Close() }) // closeBrokers reports crashes.
+	c := &harness.Cluster{Binary: t.Binary, Dir: t.Dir}
+	t.Cleanup(func() { _ = c.Close() }) // closeBrokers reports crashes.
 	for id := 1; id <= n; id++ {
 		settings := brokerSettings
 		if n > 1 {
-			c.Store = t.file("store")
+			c.Store = t.File("store")
 			settings = append(slices.Clone(settings), fmt.Sprint("store.volumes=", n), fmt.Sprint("node.id=", id))
 		}
-		_, err := c.Add(t.ctx, settings...)
-		t.must(err)
+		_, err := c.Add(t.Ctx, settings...)
+		t.Must(err)
 	}
 	if n > 1 {
-		ctx, cancel := context.WithTimeout(t.ctx, *waitMax)
+		ctx, cancel := t.Step()
 		defer cancel()
-		t.must(harness.AwaitSpread(ctx, c.Brokers, n))
+		t.Must(harness.AwaitSpread(ctx, c.Brokers, n))
 	}
 	return c
 }
 
-func (t *trial) closeBrokers(c *harness.Cluster) { t.must(c.Close()) }
+func (t *trial) closeBrokers(c *harness.Cluster) { t.Must(c.Close()) }
 
 // startAll starts both instances, and waits until they work.
 func (a *app) startAll(state string) {
@@ -50,7 +51,7 @@ func (a *app) startAll(state string) {
 	}
 	a.awaitStable(2)
 	a.awaitProgress()
-	a.logf("two instances run %d active and %d standby tasks", tasks, tasks)
+	a.Logf("two instances run %d active and %d standby tasks", tasks, tasks)
 }
 
 // killInstance kills an instance, and waits until the other one has taken over.
@@ -58,7 +59,7 @@ func (a *app) killInstance(i int) {
 	a.instances[i].Kill()
 	a.awaitStable(1)
 	a.awaitProgress()
-	a.logf("killed instance %d; the other one runs all tasks", i)
+	a.Logf("killed instance %d; the other one runs all tasks", i)
 }
 
 // killRounds kills an instance and the group's coordinator in each round. The coordinator dies while the instance
@@ -76,10 +77,10 @@ func (a *app) killRounds(c *harness.Cluster, n int) {
 		if len(c.Brokers) > 1 {
 			a.awaitProgress() // Another broker must take over.
 		}
-		a.must(c.Relaunch(coordinator))
+		a.Must(c.Relaunch(coordinator))
 		a.awaitStable(2)
 		a.awaitProgress()
-		a.logf("killed and restarted the coordinator at %s; the instance is back", c.Brokers[coordinator].Address)
+		a.Logf("killed and restarted the coordinator at %s; the instance is back", c.Brokers[coordinator].Address)
 	}
 }
 
@@ -90,9 +91,9 @@ func short(t *trial) {
 	stop := a.feed()
 	a.startAll("state")
 	a.instances[0].Kill()
-	a.must(c.Relaunch(0))
+	a.Must(c.Relaunch(0))
 	a.awaitStable(1)
-	a.logf("killed an instance and the broker; the other instance runs all tasks")
+	a.Logf("killed an instance and the broker; the other instance runs all tasks")
 	stop()
 	a.verify()
 	t.closeBrokers(c)
@@ -116,9 +117,9 @@ func single(t *trial) {
 		a.settings = []string{"group.protocol=" + protocol, "session.timeout.ms=6000"}
 		stop = a.feed()
 		a.start(0, "state0")
-		a.await("a member", func(context.Context) error { return a.hasType(protocol, "Stable") })
+		a.Await("a member", func() error { return a.hasType(protocol, "Stable") })
 		stop()
-		a.logf("the group has the type %s", protocol)
+		a.Logf("the group has the type %s", protocol)
 		a.verify()
 		a.awaitEmpty()
 	}
@@ -126,7 +127,7 @@ func single(t *trial) {
 	a.tool("--delete --delete-all-internal-topics --group "+group, "was successful")
 	left := a.ottla("topic", "list") + a.ottla("group", "list")
 	if strings.Contains(left, "changelog") || strings.Contains(left, "streams") {
-		t.must(fmt.Errorf("the deletion has left:\n%s", left))
+		t.Fatalf("the deletion has left:\n%s", left)
 	}
 	t.closeBrokers(c)
 }
@@ -140,14 +141,14 @@ func (a *app) hasType(kind, state string) error {
 
 // awaitEmpty waits until the last member has left, or its session has ended.
 func (a *app) awaitEmpty() {
-	a.await("an empty group", func(context.Context) error { return a.hasType(group, "Empty") })
+	a.Await("an empty group", func() error { return a.hasType(group, "Empty") })
 }
 
 // tool runs Kafka's kafka-streams-groups.sh.
 func (a *app) tool(args string, texts ...string) {
 	command := a.java("error", "org.apache.kafka.tools.streams.StreamsGroupCommand",
 		"--bootstrap-server", a.bootstrap(), "--timeout", "60000")
-	a.expect("kafka-streams-groups.sh "+args, a.output(append(command, strings.Fields(args)...)...), texts...)
+	a.expect("kafka-streams-groups.sh "+args, a.CombinedOutput(append(command, strings.Fields(args)...)...), texts...)
 }
 
 func cluster(t *trial) {
@@ -162,18 +163,18 @@ func cluster(t *trial) {
 }
 
 func migrate(t *trial) {
-	kafka, err := harness.StartKafka(t.ctx, harness.KafkaOptions{
+	kafka, err := harness.StartKafka(t.Ctx, harness.KafkaOptions{
 		Version:  *version,
-		Dir:      t.file("kafka"),
+		Dir:      t.File("kafka"),
 		Settings: slices.Concat(harness.KafkaSmall, brokerSettings),
 		JVM:      []string{"-Xmx320m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"},
 	})
-	t.must(err)
-	t.cleanups = append(t.cleanups, kafka.Kill)
+	t.Must(err)
+	t.Cleanup(kafka.Kill)
 	c := t.startBrokers(1)
 	run := func(args ...string) string {
 		flags := []string{"--topics", group + ".*", "-b", c.Addresses()[0]}
-		return t.output(slices.Concat([]string{*binary, "migrate"}, args, flags)...)
+		return t.CombinedOutput(slices.Concat([]string{t.Binary, "migrate"}, args, flags)...)
 	}
 	a := t.newApp(kafka.Address)
 	stop := a.feed()
@@ -186,7 +187,7 @@ func migrate(t *trial) {
 	stop()
 	t.expect("ottla migrate finish", run("finish", "--timeout", waitMax.String()))
 	kafka.Kill()
-	t.logf("%d orders were written to Kafka", a.ordered.Load())
+	t.Logf("%d orders were written to Kafka", a.ordered.Load())
 
 	a.client.Close()
 	a.connect(c.Addresses()...)

@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package streamscheck
 
 import (
 	"context"
@@ -46,8 +48,8 @@ func (t *trial) newApp(addresses ...string) *app {
 	a := &app{trial: t, settings: []string{"group.protocol=streams"}}
 	a.connect(addresses...)
 	admin := kadm.NewClient(a.client)
-	created, err := admin.CreateTopics(t.ctx, partitions, 1, nil, orders, payments, counts, paid)
-	t.must(errors.Join(err, created.Error()))
+	created, err := admin.CreateTopics(t.Ctx, partitions, 1, nil, orders, payments, counts, paid)
+	t.Must(errors.Join(err, created.Error()))
 	a.ottla("group", "alter", group, "--set", "streams.num.standby.replicas=1")
 	return a
 }
@@ -58,37 +60,33 @@ func (a *app) connect(addresses ...string) {
 		kgo.FetchMaxWait(time.Second),
 		kgo.ConsumeTopics(counts, paid), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	a.must(err)
-	a.cleanups = append(a.cleanups, client.Close)
+	a.Must(err)
+	a.Cleanup(client.Close)
 	a.addresses = addresses
 	a.client = client
 	a.results = &results{counts: map[string]int{}, paid: map[string]bool{}}
-	go a.results.read(a.ctx, client)
+	go a.results.read(a.Ctx, client)
 }
 
 func (a *app) bootstrap() string { return strings.Join(a.addresses, ",") }
 
 func (a *app) ottla(args ...string) string {
-	return a.output(append(append([]string{*binary}, args...), "-b", a.bootstrap())...)
+	return a.CombinedOutput(append(append([]string{a.Binary}, args...), "-b", a.bootstrap())...)
 }
 
 // start starts an instance with the given state directory.
 func (a *app) start(i int, state string) {
 	own := []string{
-		"Orders", a.bootstrap(), group, orders, payments, counts, paid, a.file(state),
+		"Orders", a.bootstrap(), group, orders, payments, counts, paid, a.File(state),
 		fmt.Sprint("application.server=instance", i, ":80"), "commit.interval.ms=300",
 	}
 	args := a.java("info", append(own, a.settings...)...)
-	p, err := harness.StartProcess(exec.CommandContext(a.ctx, args[0], args[1:]...),
-		a.file(fmt.Sprint("instance", i, ".log")))
-	a.must(err)
-	a.instances[i] = p
-	a.cleanups = append(a.cleanups, p.Kill)
+	a.instances[i] = a.StartProcess(fmt.Sprint("instance", i, ".log"), exec.CommandContext(a.Ctx, args[0], args[1:]...))
 }
 
 func (a *app) stopInstances() {
 	for _, p := range a.instances {
-		ctx, cancel := context.WithTimeout(a.ctx, *waitMax)
+		ctx, cancel := a.Step()
 		_ = p.Stop(ctx) // A JVM's exit code reports the signal.
 		cancel()
 	}
@@ -96,7 +94,7 @@ func (a *app) stopInstances() {
 
 // feed writes orders and their payments, until the returned function is called.
 func (a *app) feed() (stop func()) {
-	stopped, cancel := context.WithCancel(a.ctx)
+	stopped, cancel := context.WithCancel(a.Ctx)
 	done := make(chan error, 1)
 	go func() {
 		var err error
@@ -104,7 +102,7 @@ func (a *app) feed() (stop func()) {
 			n := a.ordered.Load()
 			key := strconv.AppendInt(nil, n, 10)
 			partition := int32(n % partitions)
-			ctx, cancel := context.WithTimeout(a.ctx, *waitMax)
+			ctx, cancel := a.Step()
 			order := &kgo.Record{
 				Topic:     orders,
 				Partition: partition,
@@ -120,13 +118,15 @@ func (a *app) feed() (stop func()) {
 	}()
 	return func() {
 		cancel()
-		a.must(<-done)
+		a.Must(<-done)
 	}
 }
 
 // awaitStable waits until the given number of instances have all tasks, and returns the group.
 func (a *app) awaitStable(instances int) (g *query.GroupDetail) {
-	a.await("a stable group", func(ctx context.Context) error {
+	a.Await("a stable group", func() error {
+		ctx, cancel := a.Step()
+		defer cancel()
 		all, err := query.On(a.client).DescribeGroups(ctx, group)
 		if err != nil {
 			return err
@@ -156,9 +156,9 @@ func (a *app) awaitStable(instances int) (g *query.GroupDetail) {
 // awaitProgress waits for the results of all orders so far.
 func (a *app) awaitProgress() {
 	want := int(a.ordered.Load())
-	a.await("the results", func(context.Context) error {
+	a.Await("the results", func() error {
 		counted, joined, _, err := a.results.totals()
-		a.must(err)
+		a.Must(err)
 		if counted < want || joined < want {
 			return fmt.Errorf("%d orders were counted and %d joined, of %d", counted, joined, want)
 		}
@@ -173,21 +173,21 @@ func (a *app) verify() {
 	_, _, before, _ := a.results.totals()
 	for p := range int32(partitions) {
 		for _, topic := range []string{counts, paid} {
-			a.must(a.client.ProduceSync(a.ctx, &kgo.Record{Topic: topic, Partition: p, Key: []byte(endKey)}).FirstErr())
+			a.Must(a.client.ProduceSync(a.Ctx, &kgo.Record{Topic: topic, Partition: p, Key: []byte(endKey)}).FirstErr())
 		}
 	}
-	a.await("the end of the output", func(context.Context) error {
+	a.Await("the end of the output", func() error {
 		counted, joined, ends, err := a.results.totals()
-		a.must(err)
+		a.Must(err)
 		if ends < before+2*partitions {
 			return fmt.Errorf("%d partitions have ended", ends-before)
 		}
 		if want := int(a.ordered.Load()); counted != want || joined != want {
-			a.must(fmt.Errorf("%d orders were counted and %d joined, of %d", counted, joined, want))
+			a.Fatalf("%d orders were counted and %d joined, of %d", counted, joined, want)
 		}
 		return nil
 	})
-	a.logf("each of %d orders was counted once and joined once", a.ordered.Load())
+	a.Logf("each of %d orders was counted once and joined once", a.ordered.Load())
 }
 
 // results is the committed output so far.
