@@ -17,6 +17,7 @@ SOAK ?= 1
 soak = $(shell echo $$(($(1) * $(SOAK))))
 SEED_FLAG = $(if $(SEED),-seed $(SEED))
 ONE_TEST = bash scripts/one-test.sh
+E2E = GO="$(GO)" bash scripts/e2e.sh
 TXNCHECK = $(GO) run ./test/txncheck -ottla bin/ottla
 
 MAKEFLAGS += --no-print-directory
@@ -141,7 +142,7 @@ postgres-long: ## postgres with all faults, at level 2, and with a broker that d
 LINT_RULES = $(GO) test ./internal/lint
 
 lint: ## go vet, gofmt, and the rules for the code and the manual
-	$(GO) vet -tags checks ./...
+	$(GO) vet -tags checks,e2e ./...
 	@# Some tests download the source of other projects into .cache.
 	@! find . -name .cache -prune -o -name '*.go' -exec gofmt -l {} + | grep .
 	$(LINT_RULES)
@@ -178,7 +179,7 @@ compat: build ## Real clients and Kafka's tools against one broker
 
 clients: ## compat, and Kafka Streams under kills
 	$(MAKE) compat
-	$(GO) run ./test/streamscheck short
+	$(E2E) ./test/streamscheck short
 
 clients-long: build ## compat with all readers and logins of each client, transactions under kills, and a storm
 	LONG_TESTS=1 bash test/compat/run.sh bin/ottla
@@ -187,13 +188,13 @@ scripts-long: build ## All cases of compat for Kafka's scripts
 	LONG_TESTS=1 bash test/compat/run.sh bin/ottla -parts tools
 
 streams-long: build ## Kafka Streams on one broker, on a cluster, during a migration, and while a broker is replaced
-	$(GO) run ./test/streamscheck single cluster migrate replace
+	$(E2E) ./test/streamscheck single cluster migrate replace
 
 streams-suite: build ## Apache Kafka's own integration tests of Streams and of kafka-streams-groups.sh
 	test/compat/suites/run.sh bin/ottla streams
 
 lag-long: build ## The lag of groups and their alerts with a real Prometheus, through a restart and a takeover
-	$(GO) run ./test/lag single cluster
+	$(E2E) ./test/lag single cluster
 
 random: ## Ottla and Apache Kafka respond alike to random requests, and have the same APIs and keys
 	$(ONE_TEST) ./test/reference TestKeysAndVersions -kafka 4.4.0
@@ -270,10 +271,10 @@ queues-long: ## queues on S3, brokers with planted mistakes, and the memory for 
 MIGRATE ?= kafka queues running cluster restore-cluster standby-cluster mishaps kafka-2.3 kafka-2.6 kafka-2.8 kafka-3.9
 
 migrate: build ## Migration, restore and standby under load and faults
-	$(GO) run ./test/migrate ottla restore standby
+	$(E2E) ./test/migrate ottla restore standby
 
 migrate-long: build ## Migration from several versions of Kafka, and with clusters
-	$(GO) run ./test/migrate $(MIGRATE)
+	$(E2E) ./test/migrate $(MIGRATE)
 
 mirrormaker: build ## The recipes for MirrorMaker, and the survey of two versions of Kafka
 	$(GO) run ./test/mirrormaker
@@ -284,14 +285,14 @@ mirrormaker: build ## The recipes for MirrorMaker, and the survey of two version
 REGISTRY ?= clients failover
 
 registry: build ## The schema registry with real serializers, and under kills
-	$(GO) run ./test/registry $(REGISTRY)
+	$(E2E) ./test/registry $(REGISTRY)
 
 registry-long: ## The schema registry: the rules of Avro, Protobuf's indexes, its memory, and more kills
 	$(MAKE) registry REGISTRY="-for $(call soak,30)s avro indexes memory failover"
 
 # LOGINS=-kafka makes Apache Kafka the server.
 logins: build ## Logins with the same files for Kafka's tools and Ottla's, and tokens that expire
-	$(GO) run ./test/logins $(LOGINS)
+	$(E2E) ./test/logins $(LOGINS)
 
 logins-long: ## logins with Apache Kafka as the server
 	$(MAKE) logins LOGINS=-kafka
