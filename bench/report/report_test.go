@@ -122,7 +122,7 @@ func TestEachTableComesFromItsNewestRun(t *testing.T) {
 		t.Errorf("the unused files are %v, want only %s", r.Unused, oldest.FileName())
 	}
 	text, last := string(files[tablesPage]), -1
-	for _, want := range []string{"| Produce (MB/s) | 200 ", "## The storm", "| abc | 4.3.1 |", "| old | 4.3.1 |  | The storm |"} {
+	for _, want := range []string{"| Produce (MB/s) | 200 ", "## The storm", "| abc | 4.3.1 |", "| old | 4.3.1 |  |\n"} {
 		at := strings.Index(text, want)
 		if at <= last {
 			t.Errorf("%q is missing, or too early", want)
