@@ -15,7 +15,7 @@ const lines = `{"group":"clients","client":"one (classic)","version":"1.2","what
 {"group":"clients","client":"one (consumer)","version":"1.3","what":"one: b","area":"reads in a group, with kills","ok":false,"why":"lost | 3\nrecords"}
 {"group":"clients","client":"two","version":"2","what":"two: reads in a group","ok":false,"skip":true,"why":"a new reason"}
 {"group":"suites","client":"lib","version":"3","what":"t1","ok":true,"skip":true,"why":"needs several brokers"}
-{"group":"suites","client":"lib","version":"3","what":"t2","ok":true,"skip":true,"why":"needs several brokers, in racks", "a new reason"}
+{"group":"suites","client":"lib","version":"3","what":"t2","ok":true,"skip":true,"why":"needs several brokers, in racks"}
 {"group":"suites","client":"lib","version":"3","what":"t3","ok":false,"why":"skipped: needs several brokers"}
 {"group":"extra","client":"three","version":"","what":"runs","ok":false,"why":""}
 `
@@ -45,7 +45,7 @@ func TestCardHidesNothing(t *testing.T) {
 			t.Errorf("%q is missing in\n%s", want, page)
 		}
 	}
-	for _, want := range []string{`"t1"`, `"t2"`, `"t3"`, "needs several brokers, in racks"} {
+	for _, want := range []string{`"t1"`, `"t2"`, `"t3"`, "needs several brokers, in racks", "a new reason"} {
 		if !strings.Contains(data, want) {
 			t.Errorf("%s is missing in\n%s", want, data)
 		}
