@@ -41,8 +41,7 @@ type Report struct {
 // Source is a run from which tables come.
 type Source struct {
 	*results.Run
-	File   string   // the base name
-	Titles []string // of its tables
+	File string // the base name
 }
 
 // Day returns the date on which the run began.
@@ -78,7 +77,7 @@ func Read(files []string, layout Layout) (*Report, error) {
 		}
 	}
 	for i, run := range runs {
-		if len(run.Titles) == 0 {
+		if !slices.Contains(r.Sources, run) {
 			r.Unused = append(r.Unused, files[i])
 		}
 	}
@@ -94,7 +93,7 @@ func (r *Report) addTable(s results.Section, runs []*Source) {
 		if len(t.samples) == 0 {
 			continue
 		}
-		r.Tables, run.Titles = append(r.Tables, t), append(run.Titles, s.Title)
+		r.Tables = append(r.Tables, t)
 		if !slices.Contains(r.Sources, run) {
 			r.Sources = append(r.Sources, run)
 		}
