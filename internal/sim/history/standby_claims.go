@@ -302,7 +302,7 @@ func (h *simHistory) auditOffsetOfCopy(k *ledger.Client, v *ledger.Value, asOf t
 	var outputs [][]*ledger.Record  // for each commit that can have stored the offset
 	var replaced [][]*ledger.Record // for each higher offset that it can have replaced
 	for i, w := range v.Writes {
-		if w.Value == got && w.MayTakeEffect() {
+		if v.MayResultFrom(got, w) {
 			for _, higher := range loweredBy(w, v.Writes[:i]) {
 				replaced = append(replaced, h.outputBeforeLocked(higher, claims))
 			}

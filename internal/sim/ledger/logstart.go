@@ -42,6 +42,13 @@ func (v *Value) mayFollowTo(offset string, asOf time.Time) bool {
 	return slices.ContainsFunc(v.possibleWrites(asOf), func(w Write) bool { return w.mayFollowTo(offset) })
 }
 
+// MayResultFrom reports whether an offset that was read can be that of the write, either unchanged or raised to the
+// start of the log. A raise is no commit, so it promises only the output that the write has promised.
+func (v *Value) MayResultFrom(offset string, w Write) bool {
+	isRaised := v.atStart[offset] && w.mayFollowTo(offset)
+	return w.MayTakeEffect() && (w.Value == offset || isRaised)
+}
+
 // noteLogStart records if an offset that was just read is at most the start of its log. Only then can it have followed.
 func (k *Client) noteLogStart(v *Value, offset int64, metadata string) error {
 	l := k.L
