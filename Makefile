@@ -18,7 +18,7 @@ soak = $(shell echo $$(($(1) * $(SOAK))))
 SEED_FLAG = $(if $(SEED),-seed $(SEED))
 ONE_TEST = bash scripts/one-test.sh
 E2E = GO="$(GO)" bash scripts/e2e.sh
-TXNCHECK = $(GO) run ./test/txncheck -ottla bin/ottla
+TXNCHECK = $(GO) run ./test/cluster/txncheck -ottla bin/ottla
 
 MAKEFLAGS += --no-print-directory
 # No target is a file.
@@ -40,9 +40,9 @@ with-cgo: ## The binary and the tests that depend on Pebble, built with cgo
 	CGO_ENABLED=1 $(GO) run ./cmd/ottla version
 	CGO_ENABLED=1 $(GO) test -vet=off ./internal/storage/coldstate ./ottlatest
 
-# QUICK="-base COMMIT" passes flags: see test/quick.
+# QUICK="-base COMMIT" passes flags: see test/tools/quick.
 quick: ## Tests of the changed packages and their direct importers, and the rules for the code and the manual
-	$(GO) run ./test/quick $(QUICK)
+	$(GO) run ./test/tools/quick $(QUICK)
 
 # These programs have the build tag checks, so that `go test ./...` does not link a test binary for each.
 CHECKS = $(sort $(dir $(shell grep -rlE '^//go:build .*\<checks\>' --include='*_test.go' --exclude-dir='.?*' .)))
@@ -55,11 +55,11 @@ test-long: ## The tests of test and checks, with all faults and more random hist
 	LONG_TESTS=1 $(GO) test -tags checks -vet=off -timeout 2h ./...
 
 # Packages without any concurrency are left out: it makes their tests ten times as slow, and could find nothing.
-SEQUENTIAL := test/docs test/model $(addprefix internal/, lint node/config console/match base/phrase base/clients \
+SEQUENTIAL := $(addprefix internal/, lint node/config console/match base/phrase base/clients \
 	$(addprefix investigate/, autopsy clientlog curve diagnose evidence explain logline report) \
 	$(addprefix investigate/diagnose/, advice forecast judge past setup suspect) \
 	$(addprefix coordination/, group share txn) $(addprefix storage/, compact logcheck logfile producer)) \
-	bench/report test/compat/report
+	bench/report test/compat/report test/model test/release/docs
 
 # The job of these packages is concurrency. Do not add a package because it has some goroutines: race-rest covers it each
 # night, and cluster-short runs the whole broker under the race detector.
@@ -94,13 +94,13 @@ race-long: ## The slow tests that race and race-rest leave out, under the race d
 	SLOW_TESTS=1 $(RACE) -run '^($(SLOW_NAMES))$$' $(filter-out $(CHECKS),$(sort $(dir $(SLOW_FILES))))
 	SLOW_TESTS=1 $(RACE) -tags pebblegozstd,checks $(filter-out $(SEQUENTIAL:%=./%/),$(CHECKS))
 
-# STRESS="-base COMMIT" passes flags: see test/stress.
+# STRESS="-base COMMIT" passes flags: see test/tools/stress.
 stress: ## Each new or changed test, 20 times, shuffled and under load
-	$(GO) run ./test/stress $(STRESS)
+	$(GO) run ./test/tools/stress $(STRESS)
 
-# INTERLEAVINGS="-seed 7" passes flags: see test/interleavings.
+# INTERLEAVINGS="-seed 7" passes flags: see test/tools/interleavings.
 interleavings: ## Crash tests with goroutines in random orders, for one minute with fixed seeds
-	$(GO) run ./test/interleavings $(INTERLEAVINGS)
+	$(GO) run ./test/tools/interleavings $(INTERLEAVINGS)
 
 interleavings-long: ## interleavings for five minutes with new seeds
 	LONG_TESTS=1 $(MAKE) interleavings INTERLEAVINGS="$(SEED_FLAG)"
@@ -113,7 +113,7 @@ histories: ## Random histories across all features, for DURATION, with their cov
 	DURATION=$(DURATION) $(GO) test -count 1 -v -vet=off -timeout 0 -coverpkg $(COVERED) -run '^TestSearch$$' ./internal/sim/history
 
 rules: ## Switch off each rule of a cluster and bring back each known fault; a test must fail
-	$(GO) run ./test/rules
+	$(GO) run ./test/tools/rules
 
 # It needs Debian's package postgresql.
 postgres-test: ## The client of store.log against real PostgreSQL servers
@@ -179,7 +179,7 @@ compat: build ## Real clients and Kafka's tools against one broker
 
 clients: ## compat, and Kafka Streams under kills
 	$(MAKE) compat
-	$(E2E) ./test/streamscheck short
+	$(E2E) ./test/e2e/streams short
 
 clients-long: build ## compat with all readers and logins of each client, transactions under kills, and a storm
 	LONG_TESTS=1 bash test/compat/run.sh bin/ottla
@@ -188,19 +188,19 @@ scripts-long: build ## All cases of compat for Kafka's scripts
 	LONG_TESTS=1 bash test/compat/run.sh bin/ottla -parts tools
 
 streams-long: build ## Kafka Streams on one broker, on a cluster, during a migration, and while a broker is replaced
-	$(E2E) ./test/streamscheck single cluster migrate replace
+	$(E2E) ./test/e2e/streams single cluster migrate replace
 
 streams-suite: build ## Apache Kafka's own integration tests of Streams and of kafka-streams-groups.sh
 	test/compat/suites/run.sh bin/ottla streams
 
 lag-long: build ## The lag of groups and their alerts with a real Prometheus, through a restart and a takeover
-	$(E2E) ./test/lag single cluster
+	$(E2E) ./test/e2e/lag single cluster
 
 random: ## Ottla and Apache Kafka respond alike to random requests, and have the same APIs and keys
-	$(ONE_TEST) ./test/reference TestKeysAndVersions -kafka 4.4.0
-	$(ONE_TEST) ./test/conformance TestRandomAgainstKafka -random 300
-	$(ONE_TEST) ./test/conformance TestRandomSharesAgainstKafka -random 30
-	$(ONE_TEST) ./test/conformance TestRandomStreamsAgainstKafka -random 30
+	$(ONE_TEST) ./test/protocol/reference TestKeysAndVersions -kafka 4.4.0
+	$(ONE_TEST) ./test/protocol/conformance TestRandomAgainstKafka -random 300
+	$(ONE_TEST) ./test/protocol/conformance TestRandomSharesAgainstKafka -random 30
+	$(ONE_TEST) ./test/protocol/conformance TestRandomStreamsAgainstKafka -random 30
 
 # See the script for THROUGH, SUITES and BROKER_SETTINGS.
 compat-cluster: build ## The single broker's suites through each broker of a cluster
@@ -208,7 +208,7 @@ compat-cluster: build ## The single broker's suites through each broker of a clu
 
 # STORE=s3 uses a local S3 server, and STORE=delayed one with the latency of S3. STORE=gcs and STORE=azure use emulators
 # behind a proxy that injects faults. GROW= keeps one volume. LOG=postgres adds the database and its faults. CLUSTER
-# passes flags: see test/txncheck.
+# passes flags: see test/cluster/txncheck.
 cluster: build ## Transactions on three brokers that grow to six volumes under faults, for CLUSTERTIME seconds
 	$(TXNCHECK) -store $(STORE) -log=$(LOG) -others -grow=$(GROW) -partitions 6 -pause 50ms -values 1000000 \
 		-for $(CLUSTERTIME)s -kill-every 4s $(CLUSTER)
@@ -218,8 +218,8 @@ cluster-race:
 	CGO_ENABLED=1 $(GO) build -race -tags pebblegozstd -ldflags "-s -w" -o bin/.cache/ottla-race ./cmd/ottla
 	@rm -f bin/.cache/race-report.*
 	GORACE="$(RACE_OPTIONS) log_path=$(CURDIR)/bin/.cache/race-report" \
-		$(GO) run ./test/txncheck -ottla bin/.cache/ottla-race -store s3 -grow=3,6 -partitions 6 -pause 50ms -for 40s \
-		-clients 4 -seed 1 -kill-every 1s -fault kill,stop,terminate,drain,cut-peers,cut-store; \
+		$(GO) run ./test/cluster/txncheck -ottla bin/.cache/ottla-race -store s3 -grow=3,6 -partitions 6 -pause 50ms \
+		-for 40s -clients 4 -seed 1 -kill-every 1s -fault kill,stop,terminate,drain,cut-peers,cut-store; \
 		code=$$?; ! find bin/.cache -maxdepth 1 -name 'race-report.*' -exec cat {} + | grep . && exit $$code
 
 cluster-short: ## The contract test on S3, a cluster under faults and the race detector, and the memory of an idle broker
@@ -253,7 +253,7 @@ stores-long: ## stores, and cluster on both emulators
 SHARECHECK = bin/.cache/sharecheck -ottla bin/ottla -for $(QUEUESTIME)s $(SEED_FLAG)
 
 queues: build ## Share groups under faults, on one broker and on a growing cluster
-	$(GO) build -o bin/.cache/sharecheck ./test/sharecheck
+	$(GO) build -o bin/.cache/sharecheck ./test/cluster/sharecheck
 	$(MAKE) --jobs=2 --output-sync queues-single queues-cluster
 
 queues-single:
@@ -264,35 +264,35 @@ queues-cluster:
 
 queues-long: ## queues on S3, brokers with planted mistakes, and the memory for 100,000 single-use groups
 	$(MAKE) queues STORE=s3 QUEUESTIME=$(call soak,120)
-	$(GO) run ./test/sharecheck -mistakes -for 40s -kill-every 5s
-	$(GO) run ./test/sharecheck -ottla bin/ottla -once 100000
+	$(GO) run ./test/cluster/sharecheck -mistakes -for 40s -kill-every 5s
+	$(GO) run ./test/cluster/sharecheck -ottla bin/ottla -once 100000
 
-# MIGRATE selects parts of the long run: see test/migrate.
+# MIGRATE selects parts of the long run: see test/e2e/migrate.
 MIGRATE ?= kafka queues running cluster restore-cluster standby-cluster mishaps kafka-2.3 kafka-2.6 kafka-2.8 kafka-3.9
 
 migrate: build ## Migration, restore and standby under load and faults
-	$(E2E) ./test/migrate ottla restore standby
+	$(E2E) ./test/e2e/migrate ottla restore standby
 
 migrate-long: build ## Migration from several versions of Kafka, and with clusters
-	$(E2E) ./test/migrate $(MIGRATE)
+	$(E2E) ./test/e2e/migrate $(MIGRATE)
 
 mirrormaker: build ## The recipes for MirrorMaker, and the survey of two versions of Kafka
-	$(GO) run ./test/mirrormaker
+	$(GO) run ./test/e2e/mirrormaker
 	$(ONE_TEST) ./internal/migrate TestSource -kafka 2.8.2
 	$(ONE_TEST) ./internal/migrate TestSource -kafka 4.4.0
 
-# REGISTRY selects parts: see test/registry.
+# REGISTRY selects parts: see test/e2e/registry.
 REGISTRY ?= clients failover
 
 registry: build ## The schema registry with real serializers, and under kills
-	$(E2E) ./test/registry $(REGISTRY)
+	$(E2E) ./test/e2e/registry $(REGISTRY)
 
 registry-long: ## The schema registry: the rules of Avro, Protobuf's indexes, its memory, and more kills
 	$(MAKE) registry REGISTRY="-for $(call soak,30)s avro indexes memory failover"
 
 # LOGINS=-kafka makes Apache Kafka the server.
 logins: build ## Logins with the same files for Kafka's tools and Ottla's, and tokens that expire
-	$(E2E) ./test/logins $(LOGINS)
+	$(E2E) ./test/e2e/logins $(LOGINS)
 
 logins-long: ## logins with Apache Kafka as the server
 	$(MAKE) logins LOGINS=-kafka
@@ -331,11 +331,11 @@ endif
 	$(call check-limits,-log postgres -store-dir /dev/shm -mib 3072 -producers 4 -request-kib 128 upload)
 	@cat $(FAILED_LIMITS) && test ! -s $(FAILED_LIMITS)
 
-# It measures times, so it needs an idle machine. QUOTAS selects parts: see test/quotas/run.sh.
+# It measures times, so it needs an idle machine. QUOTAS selects parts: see test/e2e/quotas/run.sh.
 QUOTAS ?= rates leak compare memory
 
 quotas-long: build ## Quotas with real clients, beside Apache Kafka
-	code=0; for part in $(QUOTAS); do bash test/quotas/run.sh bin/ottla $$part || code=1; done; exit $$code
+	code=0; for part in $(QUOTAS); do bash test/e2e/quotas/run.sh bin/ottla $$part || code=1; done; exit $$code
 
 # It writes docs/reference/compatibility.md.
 compat-all: build ## compat with slow clients, whole systems and the suites of other projects
@@ -364,7 +364,7 @@ docs: ## Generate the references of the keys, the metrics and the commands
 	$(GO) generate -tags checks ./internal/node/config ./internal/base/metrics ./internal/cli ./deploy
 
 docs-test: build ## Every command in README.md and the manual
-	$(GO) run ./test/docs
+	$(GO) run ./test/release/docs
 
 # It builds them twice, and compares the results.
 release: ## Build binaries, packages, images, checksums and bills of materials in dist/
@@ -380,7 +380,7 @@ package-test: ## The Debian package, installed and started
 
 # It also checks that the version that ottla check names opens the data.
 formats: build ## The data of each released version opens in this one
-	$(GO) run ./test/formats $(FORMATS)
+	$(GO) run ./test/release/formats $(FORMATS)
 
 formats-long: formats ## formats; as a step of CI, that has only the first and the last release
 
@@ -389,8 +389,8 @@ upgrade-test: build ## A rolling upgrade and a rollback of a cluster under trans
 	$(GO) run ./test/cluster/upgrade
 
 console: build ## A walk through the console in Chromium
-	$(GO) run ./test/console
-	$(GO) run ./test/console -sso
+	$(GO) run ./test/e2e/console
+	$(GO) run ./test/e2e/console -sso
 
 console-long: ## console, also on Apache Kafka
 	LONG_TESTS=1 $(MAKE) console
@@ -407,9 +407,9 @@ manifest: ## Generate deploy/kubernetes/broker.yml from the chart
 
 # It needs root.
 deployed: build ## The images, the Compose files and the chart's pods, started in namespaces
-	$(GO) run ./test/deployed/compose
-	test/deployed/helm.sh version --short
-	$(GO) run ./test/deployed/pods -helm test/deployed/helm.sh
+	$(GO) run ./test/release/deployed/compose
+	test/release/deployed/helm.sh version --short
+	$(GO) run ./test/release/deployed/pods -helm test/release/deployed/helm.sh
 
 deployed-long: ## deployed with all its cases
 	LONG_TESTS=1 $(MAKE) deployed

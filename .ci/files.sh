@@ -9,9 +9,9 @@ units="internal/*_test.go internal/lint internal/sim test/investigate $manual"
 # test/compat runs a part of test/investigate, and takes commands from the manual.
 compat="test/investigate $manual"
 
-separate="$units bench test/ci test/conformance test/console test/deployed test/docs test/formats test/interleavings
-  test/lag test/logins test/migrate test/mirrormaker test/model test/quick test/quotas test/reference test/registry
-  test/rules test/sharecheck test/streamscheck test/stress"
+separate="$units bench test/tools/ci test/protocol/conformance test/e2e/console test/release/deployed test/release/docs test/release/formats test/tools/interleavings
+  test/e2e/lag test/e2e/logins test/e2e/migrate test/e2e/mirrormaker test/model test/tools/quick test/e2e/quotas test/protocol/reference test/e2e/registry
+  test/tools/rules test/cluster/sharecheck test/e2e/streams test/tools/stress"
 
 # The separate files that a step compiles, runs or reads, also through a script or a program of the harness. If you let
 # a step use another of them, add it here, or the step keeps a pass that no longer holds. A step without an entry
@@ -20,26 +20,26 @@ declare -A own=(
   [race]=$units [fuzz]=$units [histories]=$units [postgres]=$units [postgres-long]=$units
   [stores-short]=$units [stores-long]=$units
   [cluster-short]="$units bench"
-  [rules]="$units test/rules"
-  [interleavings]="$units test/interleavings" [interleavings-long]="$units test/interleavings"
-  [mirrormaker]="$units test/mirrormaker"
+  [rules]="$units test/tools/rules"
+  [interleavings]="$units test/tools/interleavings" [interleavings-long]="$units test/tools/interleavings"
+  [mirrormaker]="$units test/e2e/mirrormaker"
 
-  [clients]="$compat test/streamscheck" [clients-long]=$compat [scripts-long]=$compat [streams-suite]=$compat
-  [compat-cluster]="$compat test/conformance test/console"
+  [clients]="$compat test/e2e/streams" [clients-long]=$compat [scripts-long]=$compat [streams-suite]=$compat
+  [compat-cluster]="$compat test/protocol/conformance test/e2e/console"
   [investigate]=$compat
-  [random]="$manual test/conformance test/reference"
-  [console]="$manual test/console" [console-long]="$manual test/console"
+  [random]="$manual test/protocol/conformance test/protocol/reference"
+  [console]="$manual test/e2e/console" [console-long]="$manual test/e2e/console"
   [performance-long]="$manual bench"
 
   [cluster-long]= [upgrade-test]=
-  [formats]=test/formats [formats-long]=test/formats
-  [lag-long]=test/lag
-  [logins]=test/logins [logins-long]=test/logins
-  [migrate]=test/migrate [migrate-long]=test/migrate
-  [queues]=test/sharecheck [queues-long]=test/sharecheck
-  [quotas-long]=test/quotas
-  [registry]="test/registry test/console" [registry-long]="test/registry test/console"
-  [streams-long]=test/streamscheck
+  [formats]=test/release/formats [formats-long]=test/release/formats
+  [lag-long]=test/e2e/lag
+  [logins]=test/e2e/logins [logins-long]=test/e2e/logins
+  [migrate]=test/e2e/migrate [migrate-long]=test/e2e/migrate
+  [queues]=test/cluster/sharecheck [queues-long]=test/cluster/sharecheck
+  [quotas-long]=test/e2e/quotas
+  [registry]="test/e2e/registry test/e2e/console" [registry-long]="test/e2e/registry test/e2e/console"
+  [streams-long]=test/e2e/streams
 )
 
 # shared_files prints the pathspecs of the product and the shared harness, one in each line.

@@ -12,7 +12,7 @@ func recordWith(fields string) string {
 	return `{"type":"record","name":"n.R","fields":[` + fields + `]}`
 }
 
-// The verdicts are those of Avro's Java library, with which the part avro of test/registry compares many more.
+// The verdicts are those of Avro's Java library, with which the part avro of test/e2e/registry compares many more.
 func TestNewAvroSchemas(t *testing.T) {
 	const enum = `{"type":"enum","name":"E","symbols":["A"]}`
 	for _, c := range [][2]string{

@@ -1,6 +1,6 @@
 // Command composeconfig prints Compose files as JSON, one after the other, as `docker compose config --format json`
-// does. It uses Docker Compose's parser, so test/deployed/compose sees the services that an engine would get. It is in
-// this module so that programs that import Ottla do not inherit the parser's dependencies.
+// does. It uses Docker Compose's parser, so test/release/deployed/compose sees the services that an engine would get.
+// It is in this module so that programs that import Ottla do not inherit the parser's dependencies.
 //
 // Interpolation uses the file .env beside each file, and none of the variables of this process.
 package main

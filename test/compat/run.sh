@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Other people's clients and tools against a broker, as a black box:
 #   run.sh PATH/TO/ottla          starts that binary on a free loopback port, in a temporary data directory; with
-#                                 LONG_TESTS=1 and no further arguments, 20 s of test/txncheck and the step of
+#                                 LONG_TESTS=1 and no further arguments, 20 s of test/cluster/txncheck and the step of
 #                                 test/investigate that needs no Kafka run concurrently
 #   run.sh --all PATH/TO/ottla    also the clients that are slow to install, the systems of ecosystem/, the test suites of
 #                                 suites/ and all of test/investigate, and writes docs/reference/compatibility.md
@@ -58,10 +58,10 @@ card=$cache/compatibility.md broker=
 # The last lines, whatever was run, are the report card's.
 finish() { "$cache/report" -results "$RESULTS" -out "$card" -broker "$broker" -strict; }
 
-# txncheck SECONDS runs test/txncheck, and prints its summary.
+# txncheck SECONDS runs test/cluster/txncheck, and prints its summary.
 txncheck() {
   local code=0 log=$cache/txncheck.log
-  go -C "$root" run ./test/txncheck -ottla "$binary" -for "$1s" -kill-every "$(($1 / 6))s" >"$log" 2>&1 || code=$?
+  go -C "$root" run ./test/cluster/txncheck -ottla "$binary" -for "$1s" -kill-every "$(($1 / 6))s" >"$log" 2>&1 || code=$?
   tail -n 5 "$log"
   python3 - $code "$log" "$1" >>"$RESULTS" <<'PY'
 import json, sys

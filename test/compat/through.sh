@@ -6,19 +6,19 @@
 # Where a suite kills or stops its broker, all three brokers end. kafka-dump-log reads an export of the store.
 #
 # These checks do not run here:
-#   test/txncheck      `make cluster` runs it on a cluster, and kills single brokers.
-#   test/investigate   It starts its own single brokers.
-#   ecosystem/         It uses the daemon of test/harness/run, which is a single broker.
+#   test/cluster/txncheck  `make cluster` runs it on a cluster, and kills single brokers.
+#   test/investigate       It starts its own single brokers.
+#   ecosystem/             It uses the daemon of test/harness/run, which is a single broker.
 set -euo pipefail
 binary=$(realpath "${1:?usage: through.sh PATH/TO/ottla}")
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 run() {
   case $1 in
-  transactions) bash scripts/one-test.sh ./test/conformance TestTransactions -ottla "$binary" ;;
-  shares) bash scripts/one-test.sh ./test/conformance TestShares -ottla "$binary" ;;
+  transactions) bash scripts/one-test.sh ./test/protocol/conformance TestTransactions -ottla "$binary" ;;
+  shares) bash scripts/one-test.sh ./test/protocol/conformance TestShares -ottla "$binary" ;;
   compat) LONG_TESTS=1 bash test/compat/run.sh "$binary" ;;
-  console) go run ./test/console -ottla "$binary" ;;
+  console) go run ./test/e2e/console -ottla "$binary" ;;
   *) bash test/compat/suites/run.sh "$binary" "$1" ;;
   esac
 }

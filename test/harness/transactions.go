@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// Transactions is a run of test/txncheck that spans all steps.
+// Transactions is a run of test/cluster/txncheck that spans all steps.
 type Transactions struct {
 	cmd   *exec.Cmd
 	steps io.WriteCloser

@@ -22,8 +22,8 @@ import (
 )
 
 // This file finds the oldest version that can open some data. Whatever an older version would refuse or misread needs a
-// feature in package versions, a rule here, and a case in test/formats. Files that an older version ignores or rebuilds
-// without harm need none.
+// feature in package versions, a rule here, and a case in test/release/formats. Files that an older version ignores or
+// rebuilds without harm need none.
 
 // oldest collects the needs of one data directory.
 type oldest struct {

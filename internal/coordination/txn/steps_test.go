@@ -7,9 +7,9 @@ import (
 )
 
 // producerSteps holds scripts for all transitions that change the current, previous or next producer id, or LastEpoch.
-// The expected results match Apache Kafka 4.3.1, as recorded by the script "zombies" in test/conformance, unless the
-// name contains "unlike Kafka". A "state" line sets the initial state. Every other line is a request or a coordinator
-// action, followed by the resulting state or error. New producer ids start at 100.
+// The expected results match Apache Kafka 4.3.1, as recorded by the script "zombies" in test/protocol/conformance,
+// unless the name contains "unlike Kafka". A "state" line sets the initial state. Every other line is a request or a
+// coordinator action, followed by the resulting state or error. New producer ids start at 100.
 var producerSteps = map[string]string{
 	"a new transactional id": `
 		init                   = Empty 100/0 previous=100

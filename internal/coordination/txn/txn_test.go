@@ -20,7 +20,7 @@ func ids() NewID {
 func p(topic string, index int32) Partition { return Partition{Topic: topic, Index: index} }
 
 // TestWhileMarkersAreWritten checks that requests in a Prepare state get the same errors as in Apache Kafka 4.3.1. The
-// scripts in test/conformance cannot cover this, because a real broker leaves that state immediately.
+// scripts in test/protocol/conformance cannot cover this, because a real broker leaves that state immediately.
 func TestWhileMarkersAreWritten(t *testing.T) {
 	newID := ids()
 	decided := &Txn{ProducerID: 1, PreviousID: noID, NextID: noID, Epoch: 1, LastEpoch: 0, Version: VersionBumps, State: PrepareCommit, Partitions: []Partition{p("a", 0)}}

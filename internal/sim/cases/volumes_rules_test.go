@@ -16,7 +16,7 @@ import (
 	"ottla/internal/sim/world"
 )
 
-// Each test in this file shows the damage that one rule prevents. test/rules runs it with that rule switched off.
+// Each test in this file shows the damage that one rule prevents. test/tools/rules runs it with that rule switched off.
 
 // volumePair is a cluster in which broker 1 is the controller, and broker 2 has the only other volume.
 type volumePair struct {

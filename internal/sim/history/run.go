@@ -84,7 +84,7 @@ func (h *simHistory) outcome(failed bool) historyOutcome {
 	return o
 }
 
-// verdict is the line that test/rules reads.
+// verdict is the line that test/tools/rules reads.
 func (o historyOutcome) verdict() string {
 	return fmt.Sprintf("seed %d %s: %s", o.Seed, o.Failure, o.Detail)
 }

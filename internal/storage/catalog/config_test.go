@@ -115,7 +115,8 @@ func TestTopicTable(t *testing.T) {
 	if !slices.IsSorted(names) {
 		t.Errorf("not sorted: %v", names)
 	}
-	// Kafka describes all but protected, internal.segment.bytes and three older keys. test/reference compares the names.
+	// Kafka describes all but protected, internal.segment.bytes and three older keys. test/protocol/reference compares
+	// the names.
 	if n := len(mustOpen(t).entries(nil)); n != len(topicKeys)-5 {
 		t.Errorf("%d of %d keys are described, want all but 5", n, len(topicKeys))
 	}

@@ -1,6 +1,6 @@
-// Command racks kills the preferred rack of a cluster while test/txncheck runs, and starts it again. No record may be
-// lost or doubled, and each volume must return exactly once, after the rack has run for a minute. Run it in the root of
-// the repository, after make build:
+// Command racks kills the preferred rack of a cluster while test/cluster/txncheck runs, and starts it again. No record
+// may be lost or doubled, and each volume must return exactly once, after the rack has run for a minute. Run it in the
+// root of the repository, after make build:
 //
 //	go run ./test/cluster/racks [-ottla BINARY]
 package main
@@ -75,7 +75,7 @@ func command(ctx context.Context, program string, args ...string) error {
 }
 
 func (t *trial) start(ctx context.Context) (err error) {
-	if err := command(ctx, "go", "build", "-o", t.Dir, "./test/txncheck"); err != nil {
+	if err := command(ctx, "go", "build", "-o", t.Dir, "./test/cluster/txncheck"); err != nil {
 		return err
 	}
 	for _, rack := range []string{"a", "a", "b", "c"} {

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/test/cluster/flaky"
-	"ottla/test/faults"
 	"ottla/test/harness"
+	"ottla/test/harness/faults"
 )
 
 const importRecords, importValueBytes, importPartitions = 20_000, 1000, 6

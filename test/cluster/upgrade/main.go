@@ -1,6 +1,6 @@
 // Command upgrade takes three brokers from a released version to this one, back, and forward again, one broker at a
-// time, while test/txncheck runs. At the end, test/cluster/bucket must read the same files from the store as Ottla. Run
-// it in the root of the repository, after make build:
+// time, while test/cluster/txncheck runs. At the end, test/cluster/bucket must read the same files from the store as
+// Ottla. Run it in the root of the repository, after make build:
 //
 //	go run ./test/cluster/upgrade [-from VERSION] [-from-level2 VERSION] [-from-level3 VERSION]
 //		[-ottla BINARY] [database] [last] [level1] [level2] [level3]
@@ -108,7 +108,7 @@ func runPart(ctx context.Context, p part, binary string) error {
 		old:     old,
 		current: binary,
 	}
-	if _, err = output(ctx, "go", "build", "-o", dir, "./test/txncheck", "./test/cluster/bucket"); err == nil {
+	if _, err = output(ctx, "go", "build", "-o", dir, "./test/cluster/txncheck", "./test/cluster/bucket"); err == nil {
 		err = p.run(ctx, t)
 	}
 	if err := errors.Join(err, t.Close()); err != nil {

@@ -43,10 +43,10 @@ type Test struct {
 	mu      sync.Mutex // keeps the test from completing while another goroutine reports to it
 }
 
-// New prepares the test of a package directly below test/. The test runs in the root of the repository, and thus not in
+// New prepares the test of a package in test/e2e. The test runs in the root of the repository, and thus not in
 // parallel with others.
 func New(t *testing.T, limits Limits) *Test {
-	t.Chdir("../..")
+	t.Chdir("../../..")
 	path, err := filepath.Abs(*binary)
 	if err != nil {
 		t.Fatal(err)
