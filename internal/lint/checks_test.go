@@ -85,15 +85,15 @@ func TestStepsAreTargets(t *testing.T) {
 	}
 }
 
-// TestTestsPageUsesNoFormerNames checks the names in docs/reference/tests.md. Some former steps, such as lint, are
-// still targets, and may appear as such.
+// TestTestsPageUsesNoFormerNames checks the names in docs/reference/tests.md and test/README.md. Some former steps,
+// such as lint, are still targets, and may appear as such.
 func TestTestsPageUsesNoFormerNames(t *testing.T) {
-	page := projectFile(t, "docs/reference/tests.md")
+	page := projectFile(t, "docs/reference/tests.md") + projectFile(t, "test/README.md")
 	reject := func(text, pattern string, names []string) {
 		t.Helper()
 		anyName := "(" + strings.Join(names, "|") + ")"
 		for _, use := range regexp.MustCompile(strings.ReplaceAll(pattern, "NAME", anyName)).FindAllString(text, -1) {
-			t.Errorf("docs/reference/tests.md uses a former name in %q", use)
+			t.Errorf("docs/reference/tests.md or test/README.md uses a former name in %q", use)
 		}
 	}
 	reject(page, "`(make ([^`\n]* )?)?NAME[` ]", formerNames(t, "Makefile", formerTarget))

@@ -37,7 +37,7 @@ func document(t *testing.T, path string) string {
 func documents(t *testing.T) []string {
 	t.Helper()
 	var out []string
-	for _, name := range []string{"README.md", "CONTRIBUTING.md", "SECURITY.md", "deploy/README.md"} {
+	for _, name := range []string{"README.md", "CONTRIBUTING.md", "SECURITY.md", "deploy/README.md", "test/README.md"} {
 		out = append(out, filepath.Join(root, name))
 	}
 	err := filepath.WalkDir(filepath.Join(root, "docs"), func(path string, d fs.DirEntry, err error) error {
