@@ -3,43 +3,53 @@
 # Each file belongs to the product or the shared harness, on which all steps depend, unless `separate` matches it. So a
 # new file or directory repeats every step. The patterns are Git's pathspecs, in which * also matches a slash.
 
-manual="docs README.md CONTRIBUTING.md SECURITY.md"
-# The tests in internal/ also read pages of the manual, and a recorded scan.
-units="internal/*_test.go internal/lint internal/sim test/investigate $manual"
-# test/compat runs a part of test/investigate, and takes commands from the manual.
-compat="test/investigate $manual"
+manual="docs README.md CONTRIBUTING.md SECURITY.md test/README.md"
+units="internal/*_test.go internal/sim"
 
-separate="$units bench test/tools/ci test/protocol/conformance test/e2e/console test/release/deployed test/release/docs test/release/formats test/tools/interleavings
-  test/e2e/lag test/e2e/logins test/e2e/migrate test/e2e/mirrormaker test/model test/tools/quick test/e2e/quotas test/protocol/reference test/e2e/registry
-  test/tools/rules test/cluster/sharecheck test/e2e/streams test/tools/stress"
+separate=$(echo "$manual $units" internal/lint bench test/{investigate,model} test/compat/{ecosystem,report,suites} \
+  test/cluster/{frozen,racks,sharecheck,stores,txncheck,upgrade} \
+  test/e2e/{console,lag,logins,migrate,mirrormaker,quotas,registry,streams} test/protocol/{conformance,reference} \
+  test/release/{deployed,docs,formats} test/tools/{ci,interleavings,quick,rules,stress})
+
+txncheck=test/cluster/txncheck
+console="test/e2e/console docs/operate/console-for-a-team.md docs/operate/single-sign-on.md"
+postgres="internal/cluster/logdb/postgres internal/node docs/cluster/postgres.md $txncheck"
+# These take their Kafka Streams application from the ecosystem.
+migrate="test/e2e/migrate test/compat/ecosystem"
+streams="test/e2e/streams test/compat/ecosystem"
 
 # The separate files that a step compiles, runs or reads, also through a script or a program of the harness. If you let
 # a step use another of them, add it here, or the step keeps a pass that no longer holds. A step without an entry
 # depends on all files. That is right for those that test, lint, copy or package the whole tree.
 declare -A own=(
-  [race]=$units [fuzz]=$units [histories]=$units [postgres]=$units [postgres-long]=$units
-  [stores-short]=$units [stores-long]=$units
-  [cluster-short]="$units bench"
+  # Some tests in internal/ read pages of the manual, but none that these steps run.
+  [race]=$units [fuzz]=$units [histories]=internal/sim
   [rules]="$units test/tools/rules"
   [interleavings]="$units test/tools/interleavings" [interleavings-long]="$units test/tools/interleavings"
-  [mirrormaker]="$units test/e2e/mirrormaker"
 
-  [clients]="$compat test/e2e/streams" [clients-long]=$compat [scripts-long]=$compat [streams-suite]=$compat
-  [compat-cluster]="$compat test/protocol/conformance test/e2e/console"
-  [investigate]=$compat
-  [random]="$manual test/protocol/conformance test/protocol/reference"
-  [console]="$manual test/e2e/console" [console-long]="$manual test/e2e/console"
-  [performance-long]="$manual bench"
-
-  [cluster-long]= [upgrade-test]=
-  [formats]=test/release/formats [formats-long]=test/release/formats
-  [lag-long]=test/e2e/lag
-  [logins]=test/e2e/logins [logins-long]=test/e2e/logins
-  [migrate]=test/e2e/migrate [migrate-long]=test/e2e/migrate
+  [cluster-short]="internal/cluster/objects $txncheck bench"
+  [cluster-long]="$txncheck test/cluster/frozen test/cluster/racks"
+  [postgres]=$postgres [postgres-long]=$postgres
+  [stores-short]=internal/cluster/objects [stores-long]="internal/cluster/objects $txncheck test/cluster/stores"
   [queues]=test/cluster/sharecheck [queues-long]=test/cluster/sharecheck
+  [upgrade-test]="test/cluster/upgrade $txncheck test/compat/ecosystem"
+  [performance-long]=bench
+
+  [clients]="test/compat/report $streams" [clients-long]="test/compat/report $txncheck test/investigate"
+  [scripts-long]=test/compat/report [streams-suite]=test/compat/suites
+  [compat-cluster]="test/compat/report test/compat/suites test/protocol/conformance $console"
+  [investigate]=test/investigate
+  [random]="test/protocol/conformance test/protocol/reference"
+
+  [console]=$console [console-long]=$console
+  [formats]=test/release/formats [formats-long]=test/release/formats
+  [lag-long]="test/e2e/lag test/compat/ecosystem"
+  [logins]=test/e2e/logins [logins-long]=test/e2e/logins
+  [migrate]=$migrate [migrate-long]=$migrate
+  [mirrormaker]="test/e2e/mirrormaker internal/migrate docs/migrate/mirrormaker.md"
   [quotas-long]=test/e2e/quotas
   [registry]="test/e2e/registry test/e2e/console" [registry-long]="test/e2e/registry test/e2e/console"
-  [streams-long]=test/e2e/streams
+  [streams-long]=$streams
 )
 
 # shared_files prints the pathspecs of the product and the shared harness, one in each line.

@@ -116,7 +116,7 @@ func TestResumeRunsWhatHasNotPassed(t *testing.T) {
 }
 
 func TestPassHoldsUntilItsFilesChange(t *testing.T) {
-	const all = "test migrate registry rules cluster-long"
+	const all = "test migrate registry rules cluster-long postgres"
 	for name, changes := range map[string][]struct{ script, repeated string }{
 		"own files": {
 			{"edit test/e2e/migrate/main_test.go", "test migrate"},
@@ -125,8 +125,11 @@ func TestPassHoldsUntilItsFilesChange(t *testing.T) {
 			{"git rm -rq test/e2e/migrate", ""}, // These are the files of the first pass.
 			{"edit test/e2e/console/requirements.txt", "test registry"},
 			{"edit test/tools/stress/main.go", "test"},
-			{"edit internal/node/node_test.go", "test rules"},
-			{"edit docs/cluster/postgres.md", "test rules"},
+			{"edit internal/node/node_test.go", "test rules postgres"},
+			{"edit internal/broker/broker_test.go", "test rules"},
+			{"edit docs/cluster/postgres.md", "test postgres"},
+			{"edit README.md && edit test/README.md", "test"},
+			{"edit test/cluster/txncheck/main.go", "test cluster-long postgres"},
 		},
 		"product": {
 			{"edit internal/node/node.go", all},
