@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"go/ast"
+	"go/build"
 	"go/parser"
 	"go/scanner"
 	"go/token"
@@ -22,29 +23,32 @@ var testName = regexp.MustCompile(`^(Test|Fuzz|Example)($|[^a-z])`)
 const simulationDir = "internal/sim"
 
 // changedTests returns the names of the tests that have changed since the work branched from base, by directory. If
-// dirs are given, it returns only the tests in and below them.
-func changedTests(base string, dirs ...string) (map[string][]string, error) {
+// dirs are given, it returns only the tests in and below them. Those that a build constraint excludes are in omitted.
+func changedTests(base string, dirs ...string) (tests, omitted map[string][]string, err error) {
 	for _, dir := range dirs {
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() || !filepath.IsLocal(dir) {
-			return nil, fmt.Errorf("%q is not the relative path of a directory of the repository", dir)
+			return nil, nil, fmt.Errorf("%q is not the relative path of a directory of the repository", dir)
 		}
 	}
 	changes, err := worktree.Since(base, "*_test.go", simulationDir+"/*.go", ":!*/testdata/*")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	known := map[string]bool{}
 	for _, name := range changes.Before {
 		source, err := worktree.Git("show", changes.Commit+":"+name)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		decls, _ := declarations(name, []byte(source)) // If the old file is invalid, all its tests count as changed.
 		for _, d := range decls {
 			known[d.code()] = true
 		}
 	}
-	tests := map[string][]string{}
+	tests = map[string][]string{}
+	omitted = map[string][]string{}
+	tagged := build.Default
+	tagged.BuildTags = []string{buildTag}
 	for _, name := range changes.After {
 		if len(dirs) > 0 && !isBelow(name, dirs) {
 			continue
@@ -53,11 +57,11 @@ func changedTests(base string, dirs ...string) (map[string][]string, error) {
 		for _, file := range withCompanion(name) {
 			source, err := os.ReadFile(file)
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			own, err := declarations(file, source)
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			if !slices.Contains(changes.After, file) {
 				for _, d := range own {
@@ -67,13 +71,21 @@ func changedTests(base string, dirs ...string) (map[string][]string, error) {
 			decls = append(decls, own...)
 		}
 		dir := path.Dir(name)
+		built, err := tagged.MatchFile(dir, path.Base(name))
+		if err != nil {
+			return nil, nil, err
+		}
+		into := tests
+		if !built {
+			into = omitted
+		}
 		for _, test := range affected(decls, known) {
-			if !slices.Contains(tests[dir], test) {
-				tests[dir] = append(tests[dir], test)
+			if !slices.Contains(into[dir], test) {
+				into[dir] = append(into[dir], test)
 			}
 		}
 	}
-	return tests, nil
+	return tests, omitted, nil
 }
 
 // withCompanion returns the files that count as one with a file: in the simulation, NAME.go and NAME_test.go.

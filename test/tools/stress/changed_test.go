@@ -41,24 +41,30 @@ func TestChangedTests(t *testing.T) {
 	must("", os.Remove("a/old_test.go"))
 	write("b/new_test.go", "func TestMoved() {}; func FuzzNew() {}; func TestMain() {}")
 	write("b/testdata/x_test.go", "func TestData() {}")
-	got, err := changedTests("HEAD")
-	want := map[string][]string{"a": {"TestIndirect", "TestEdited"}, "b": {"FuzzNew"}}
+	for tag, test := range map[string]string{"checks": "TestCheck", "e2e": "TestSlow"} {
+		must("", os.WriteFile("b/z_"+tag+"_test.go", []byte("//go:build "+tag+"\n\npackage p\nfunc "+test+"() {}"), 0o644))
+	}
+	got, omitted, err := changedTests("HEAD")
+	if want := (map[string][]string{"b": {"TestSlow"}}); !reflect.DeepEqual(omitted, want) {
+		t.Errorf("got the omitted tests %v, want %v", omitted, want)
+	}
+	want := map[string][]string{"a": {"TestIndirect", "TestEdited"}, "b": {"FuzzNew", "TestCheck"}}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
 	delete(want, "a")
-	if got, err := changedTests("HEAD", "./b/"); err != nil || !reflect.DeepEqual(got, want) {
+	if got, _, err := changedTests("HEAD", "./b/"); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("below b: got %v, %v; want %v", got, err, want)
 	}
 	write("internal/sim/s.go", "func step() { f(2) }")
 	want = map[string][]string{"internal/sim": {"TestStep"}}
-	if got, err := changedTests("HEAD", "internal"); err != nil || !reflect.DeepEqual(got, want) {
+	if got, _, err := changedTests("HEAD", "internal"); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("after a change of a step: got %v, %v; want %v", got, err, want)
 	}
-	if _, err := changedTests("HEAD", "c"); err == nil {
+	if _, _, err := changedTests("HEAD", "c"); err == nil {
 		t.Error("a directory that does not exist was accepted")
 	}
-	if _, err := changedTests("missing"); err == nil {
+	if _, _, err := changedTests("missing"); err == nil {
 		t.Error("a commit that does not exist was accepted")
 	}
 }

@@ -8,6 +8,8 @@
 //
 // A test has changed if its code has, or that of a declaration in the same file that it uses. Comments, formatting and
 // moves do not count. In internal/sim, NAME.go and NAME_test.go count as one file.
+//
+// It does not run tests with the build tag e2e, which take minutes each. It names those that have changed.
 package main
 
 import (
@@ -22,6 +24,8 @@ import (
 	"slices"
 	"strings"
 )
+
+const buildTag = "checks"
 
 var (
 	base = flag.String("base", "origin/main",
@@ -47,14 +51,18 @@ func run() error {
 	case *count == 0:
 		return errors.New("-count must be at least 1")
 	case *all && !*list:
+		fmt.Println("not run: the tests with the build tag e2e")
 		return testUnderLoad(".", "./...")
 	}
-	tests, err := changedTests(*base, flag.Args()...)
+	tests, omitted, err := changedTests(*base, flag.Args()...)
 	if err != nil {
 		return err
 	}
-	if len(tests) == 0 {
+	if len(tests)+len(omitted) == 0 {
 		fmt.Printf("no test has changed since %s\n", *base)
+	}
+	for _, dir := range slices.Sorted(maps.Keys(omitted)) {
+		fmt.Printf("%s: not run, because of a build constraint such as e2e: %s\n", dir, strings.Join(omitted[dir], " "))
 	}
 	for _, dir := range slices.Sorted(maps.Keys(tests)) {
 		fmt.Printf("%s: %s\n", dir, strings.Join(tests[dir], " "))
@@ -76,7 +84,7 @@ func testUnderLoad(dir, selection string) error {
 			}
 		}()
 	}
-	cmd := exec.Command("go", "test", "-tags=checks", "-vet=off", "-shuffle=on", "-timeout=1h",
+	cmd := exec.Command("go", "test", "-tags="+buildTag, "-vet=off", "-shuffle=on", "-timeout=1h",
 		fmt.Sprint("-count=", *count), selection)
 	cmd.Dir = dir
 	cmd.Stdout = os.Stdout
