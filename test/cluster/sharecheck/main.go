@@ -9,7 +9,7 @@
 //	go run ./test/cluster/sharecheck -ottla BINARY                                     one broker, killed repeatedly
 //	go run ./test/cluster/sharecheck -ottla BINARY -store s3 -grow 3,6 -partitions 6   three brokers, with all faults
 //	go run ./test/cluster/sharecheck -mistakes -kill-every 4s                          brokers with bugs to catch
-//	go run ./test/cluster/sharecheck -ottla BINARY -once 100000                        the memory for single-use groups
+//	go run ./test/cluster/sharecheck -ottla BINARY -once 100000                        memory for single-use groups
 //
 // Run it in the root of the repository. The data, the logs and the history go to a temporary directory, which is kept
 // after a failure. The exit code is 1 if there are anomalies, which are printed with all events of their records. It is

@@ -6,7 +6,7 @@
 // seed determines which points yield, how often, and for how long. One build serves all seeds.
 //
 //	go run ./test/tools/interleavings                                     one minute, with the same seeds each time
-//	go run ./test/tools/interleavings -new -for 5m -failures 100          long and with new seeds, as with LONG_TESTS=1
+//	go run ./test/tools/interleavings -new -for 5m -failures 100          long, with new seeds, as with LONG_TESTS=1
 //	go run ./test/tools/interleavings -package '^sim$' -run Crash -seed 7 these tests with this seed, until one fails
 //
 // With LONG_TESTS=1, SOAK=N makes the run N times as long.
