@@ -70,6 +70,21 @@ func TestKills(t *testing.T) {
 	}
 }
 
+func TestKillIsStatedOnce(t *testing.T) {
+	const kill = "The kernel killed the broker"
+	crash := logLine(290*time.Minute, "ERROR Fatal error\njava.lang.OutOfMemoryError: Java heap space")
+	for log, leads := range map[string]bool{"": true, crash: false} {
+		files := quietBroker(t)
+		files["server.log"] = append(files["server.log"], log...)
+		files["pod.yaml"] = fixture(t, "kills", "pod.yaml")
+		r := judgeFiles(t, files)
+		inDetails := strings.Contains(strings.Join(r.Details, " "), kill)
+		if strings.Contains(r.Sentence, kill) != leads || inDetails == leads {
+			t.Errorf("headline %q, details %q; want the kill in the headline: %t", r.Sentence, r.Details, leads)
+		}
+	}
+}
+
 func TestHeapOfTheBrokersContainer(t *testing.T) {
 	if r := judgeTexts(t, map[string]string{"pod.txt": string(fixture(t, "kills", "describe.txt"))}); r.Heap.Max != 900<<20 {
 		t.Errorf("heap of %d bytes, want 900 MiB", r.Heap.Max)

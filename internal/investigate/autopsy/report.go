@@ -20,6 +20,7 @@ type Report struct {
 	partitions   []Suspect // the largest first, at most SuspectsMax
 	partitionsOf int       // with entries
 	blamed       bool      // the headline names one large allocation
+	killLeads    bool      // the headline is that of the kill
 }
 
 // Judge gives the verdict on the evidence: that of the rules which judge a live cluster too. What only files tell is added to its details and to

@@ -178,7 +178,8 @@ func (r *Report) blameKill() {
 	if k == nil {
 		return
 	}
-	if r.Level == diagnose.Inconclusive && !r.heap.Died {
+	r.killLeads = r.Level == diagnose.Inconclusive && !r.heap.Died
+	if r.killLeads {
 		r.Sentence = "INCONCLUSIVE: " + k.headline()
 	}
 	wanted := "1.5 times its -Xmx, and 1 GiB more than -Xmx"
@@ -248,7 +249,7 @@ func (r *Report) killWords() (out []string) {
 		}
 		return out
 	}
-	if !strings.HasSuffix(r.Sentence, k.headline()) {
+	if !r.killLeads {
 		out = append(out, k.headline())
 	}
 	out = append(out, fmt.Sprintf("%s shows %s.", k.Path, k.words()))
