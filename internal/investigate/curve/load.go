@@ -106,7 +106,7 @@ func (p *Pile) Younger(age time.Duration) (bytes float64) {
 type Load struct {
 	Entries, ids, groups Pile
 	Partitions           int
-	// If most is set, entries.bytes is an upper bound, because the number of batches per entry is unknown.
+	// If Most is set, Entries.Bytes is an upper bound, because the number of batches per entry is unknown.
 	Most bool
 }
 

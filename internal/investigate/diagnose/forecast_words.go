@@ -54,8 +54,7 @@ func (d *diagnosis) forecastWords() string {
 	ids := []int32{worst.Broker}
 	for i := range d.Heaps {
 		h := &d.Heaps[i]
-		missing := slices.ContainsFunc(d.Missing, func(m MissingBroker) bool { return m.ID == h.Broker })
-		if h.Broker != worst.Broker && !missing &&
+		if h.Broker != worst.Broker && !d.IsMissing(h.Broker) &&
 			h.Deadline() <= max(left.End(), calc.Scaled(left.Soonest, forecast.NearlySame)) {
 			ids = append(ids, h.Broker)
 		}

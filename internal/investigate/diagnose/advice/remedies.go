@@ -177,7 +177,7 @@ func (t *treatment) present(id string) bool {
 
 // unreachable reports whether a broker cannot take a command.
 func (t *treatment) unreachable(id int32) bool {
-	return slices.ContainsFunc(t.Missing, func(m past.MissingBroker) bool { return m.ID == id }) ||
+	return t.IsMissing(id) ||
 		slices.ContainsFunc(t.Scan.Brokers, func(b evidence.Broker) bool { return b.ID == id && (!b.Answered || b.Death != nil) })
 }
 

@@ -74,8 +74,6 @@ func (t *treatment) shortenSegments(risk *forecast.RestartRisk) Remedy {
 	if unread {
 		r.Effect = phrase.Prose(unlessShorter(setup.KeySegmentAge, millis), r.Effect)
 		r.Undo = comments("If the topic had its own "+setup.KeySegmentAge+", set that again instead.") + r.Undo
-	}
-	if unread {
 		r.Check = t.followWith(&r, setup.KeySegmentAge, millis)
 	}
 	r.Title = fmt.Sprintf("Make Kafka close the segments of %s after %s. This needs no restart.",

@@ -67,7 +67,7 @@ func (f *Forecast) KeepsOnHeap() bool {
 	return f.Life.Bounded == "" && f.Scan.Cluster.Vendor != evidence.VendorWarpStream
 }
 
-// weigh computes each leak's share of the leaked memory. It then sorts f.ranked: definite leaks come before possible
+// weigh computes each leak's share of the leaked memory. It then sorts f.Ranked: definite leaks come before possible
 // ones, and within each group the largest share comes first.
 //
 // So that growth counts as well as current size, the shares use each leak's projected size at the time when the first

@@ -329,7 +329,7 @@ func (f *Forecast) LoadsProducers() bool {
 	return setup.LikeKafka(f.Scan.Cluster.Vendor) && f.Life.Bounded == ""
 }
 
-// LimitsSnapshots reports whether the brokers may discard a large snapshot, or one has done so.
+// limitsSnapshots reports whether the brokers may discard a large snapshot, or one has done so.
 func (f *Forecast) limitsSnapshots() bool {
 	return f.Version.MayLimitSnapshots() || len(f.Scan.Replays) > 0
 }

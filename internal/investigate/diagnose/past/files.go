@@ -206,7 +206,7 @@ func (f *Topic) addSummaries() {
 	f.span = max(evidence.Between(first, last), time.Second)
 	// Estimate the number of distinct producers, since one producer can have entries in many partitions. Cap the
 	// estimate at the size of the producer id range and, if known, at the number of producers that wrote only one batch
-	// (f.UsedOnce).
+	// (f.usedOnce).
 	ids := math.Min(float64(entries), math.Max(float64(f.Most)-float64(f.Least)+1, 1))
 	if f.usedOnce > 0 {
 		ids = math.Min(ids, float64(f.usedOnce))

@@ -95,7 +95,7 @@ func (in *Input) Live(t *Topic) LiveEntries {
 	return in.Distribute(t, t.Forecast.Held(0), true)
 }
 
-// Distribute is like live, for a forecast of held entries. The recent records limit those only if byRecords is set.
+// Distribute is like Live, for a forecast of held entries. The recent records limit those only if byRecords is set.
 func (in *Input) Distribute(t *Topic, held float64, byRecords bool) LiveEntries {
 	parts := in.Partitions[t.Name]
 	out := LiveEntries{Exact: true, Each: make([]float64, len(parts))}
@@ -312,7 +312,7 @@ func (in *Input) EntrySize(t *Topic) float64 {
 	return in.EntryBytes(max(batches/entries, t.History.Batches)) // A tail may end before its producers do.
 }
 
-// EntryBytesIn returns the size of one entry, as measured on this heap or else as known for the Kafka version.
+// EntryBytes returns the size of one entry, as measured on this heap or else as known for the Kafka version.
 func (in *Input) EntryBytes(batches float64) float64 {
 	if in.Remembered.entry > 0 {
 		return in.Remembered.entry

@@ -48,7 +48,7 @@ type topicSample struct {
 	Watched Window
 	// common is the time from which on all sampled tails overlap.
 	common int64
-	// summaries are tails whose newborn producers are summed up, not listed; UsedOnce is how many ids they are at most, 0: not known.
+	// summaries are tails whose newborn producers are summed up, not listed; usedOnce is how many ids they are at most, 0: not known.
 	summaries []*evidence.Tail
 	usedOnce  int64
 }

@@ -239,7 +239,7 @@ func (l StateLife) Check() time.Duration {
 	return cmp.Or(evidence.Duration(l.CheckSeconds), CheckInterval)
 }
 
-// AssumesCheck reports whether check returns a default that stands in for an unread setting.
+// AssumesCheck reports whether Check returns a default that stands in for an unread setting.
 func (l *Life) AssumesCheck() bool {
 	return l.Key == KeyProducerExpiration && !l.Read && l.CheckSeconds == 0
 }
