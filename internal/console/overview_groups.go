@@ -101,14 +101,16 @@ func isDisused(d *query.GroupDetail) bool {
 	return isOneOff(d) || (d.Backlog != nil && d.Backlog.Abandoned)
 }
 
-// oneOffName matches the groups that kafka-console-consumer.sh names at random, as in the alert OttlaGroupStalled.
-var oneOffName = regexp.MustCompile(`^console-consumer-[0-9]+$`)
+// oneOffName matches the groups that tools name at random, as in the alerts OttlaGroupDown and
+// OttlaGroupOffsetsExpireSoon.
+var oneOffName = regexp.MustCompile(`^((console|perf)-consumer-[0-9]+|anonymous[.].+)$`)
 
 func isOneOff(d *query.GroupDetail) bool {
 	return d.State == "Empty" && oneOffName.MatchString(d.Name)
 }
 
-// isNearRetention follows the alert OttlaGroupNearRetention. A monthly job looks abandoned, so that is no exemption.
+// isNearRetention follows the alert OttlaGroupNearRetention, but omits one-off groups. A monthly job looks abandoned,
+// so that is no exemption.
 func isNearRetention(d *query.GroupDetail) bool { return !isOneOff(d) && d.Retention().IsShort }
 
 // expiresSoon follows the alert OttlaGroupOffsetsExpireSoon, which does not omit abandoned groups.

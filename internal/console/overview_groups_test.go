@@ -70,8 +70,12 @@ func TestOverviewShowsIncidentsThatLookExempt(t *testing.T) {
 			t.Errorf("%s: got %+v, want one finding of urgency %d with %q", name, got, c.urgency, c.text)
 		}
 	}
-	if got := findingsOn(stoppedGroup("console-consumer-4711", false, near)); len(got) > 0 {
-		t.Errorf("a console consumer has the findings %+v", got)
+	for _, name := range []string{"console-consumer-4711", "perf-consumer-4711", "anonymous.0b9e1c52"} {
+		for _, topic := range []backlog.Topic{near, expiring} {
+			if got := findingsOn(stoppedGroup(name, false, topic)); len(got) > 0 {
+				t.Errorf("%s has the findings %+v", name, got)
+			}
+		}
 	}
 }
 
@@ -103,8 +107,10 @@ func TestOverviewHasThresholdsOfAlerts(t *testing.T) {
 	if lag := time.Duration(threshold("OttlaStandbyLags", `> (\d+)\n`)) * time.Second; lag != standbyLagMax {
 		t.Errorf("a standby may be %s behind, but %s in the rule", standbyLagMax, lag)
 	}
-	if names := "^" + inRule(t, "OttlaGroupStalled", `group!~"(.*?)"`) + "$"; names != oneOffName.String() {
-		t.Errorf("the groups %s are exempt, but %s in the rule", oneOffName, names)
+	for _, alert := range []string{"OttlaGroupDown", "OttlaGroupOffsetsExpireSoon"} {
+		if names := "^(" + inRule(t, alert, `group!~"(.*?)"`) + ")$"; names != oneOffName.String() {
+			t.Errorf("the groups %s are exempt, but %s in %s", oneOffName, names, alert)
+		}
 	}
 	if share := inRule(t, "OttlaConnectionsNearLimit", `>= ([\d.]+) `); share != fmt.Sprint(sources.CrowdedShare) {
 		t.Errorf("connections run out at %v of their limit, but at %s in the rule", sources.CrowdedShare, share)
