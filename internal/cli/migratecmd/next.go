@@ -122,6 +122,7 @@ func (p migrationReport) explainStopped(names []string) {
 	// The user's patterns may also match healthy copies.
 	only.force = true
 	only.topics = nil
+	// Only the broker's advice shows that its version can resume; see migrate.CorrectAdvice.
 	offersResume := func(t migrate.Topic) bool { return strings.Contains(t.Problem, "ottla migrate resume") }
 	if slices.ContainsFunc(p.Topics, offersResume) {
 		p.paragraph("%s stopped and read-only. If the source has lost nothing, as after an import, run:", topicsAre(names))

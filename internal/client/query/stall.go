@@ -33,10 +33,7 @@ func (d *GroupDetail) Waiting() Waiting {
 	lacksAge := false
 	lacksStall := false
 	for _, t := range d.Backlog.Topics {
-		if d.HasLeft(t.Name) {
-			continue
-		}
-		if t.FaustChangelog {
+		if d.HasLeft(t.Name) || t.FaustChangelog {
 			continue
 		}
 		lacksAge = lacksAge || t.AgeSeconds == nil
