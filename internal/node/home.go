@@ -302,8 +302,8 @@ func (h *home) openStore(name string, memoryBytes int64, m *metrics.Cold, damage
 	return coldstate.Open(o)
 }
 
-// MemoryShareMin is the least memory that a home gets of any budget, in bytes.
-const MemoryShareMin = 1 << 20
+// MemoryShareMin is the least memory that a home gets of any budget, in bytes. pidstore.Split applies it too.
+const MemoryShareMin = pidstore.BudgetBytesMin
 
 // memoryShare returns this home's part of one of the broker's budgets. A broker may have to serve all volumes, so the
 // budget is divided by their number. The parts are fixed, because a home's tables are sized when it opens, and a

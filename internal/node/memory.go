@@ -29,8 +29,8 @@ const (
 	responseBytesMin = 16 << 20
 )
 
-// scaledKeys are the settings that shrink with the limit, each with its lowest value. The stores of
-// groups keep more than their share, because they are small, and much slower with less.
+// scaledKeys are the settings that shrink with the limit, each with its lowest value. The stores of groups keep
+// more than their share, because they are small, and much slower with less.
 var scaledKeys = []struct {
 	name  string
 	floor int64
