@@ -26,7 +26,7 @@ const (
 	markDeliveries = 0x3f
 )
 
-// ErrCorrupt is returned for a stored state that cannot be decoded.
+// ErrCorrupt is returned for a stored state that cannot be decoded. Other brokers search for its text.
 var ErrCorrupt = errors.New("the stored state of a share partition is corrupt or has a newer format")
 
 // mark returns the stored form of a slot. A delivery in progress does not count, because its response may never leave

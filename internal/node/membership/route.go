@@ -11,7 +11,7 @@ import (
 // Errors of a call for a partition whose volume is changing owners. The caller should retry.
 var (
 	ErrNoOwner = errors.New("no broker is known to serve the volume")
-	ErrNotHere = errors.New("this broker does not serve the volume")
+	ErrNotHere = errors.New("this broker does not serve the volume") // Other brokers search for this text.
 )
 
 // OwnerOf returns the address for calls about the partition with the given internal number. The number 0 always belongs
