@@ -18,6 +18,8 @@ func TestWords(t *testing.T) {
 		{Bytes(0), "0 B"}, {Bytes(12.4), "12 B"}, {Bytes(1023), "1,023 B"}, {Bytes(1024), "1 KiB"}, {Bytes(1.5 * 1024 * 1024), "1.5 MiB"}, {Bytes(1023.9 * 1024), "1 MiB"}, {Bytes(6 << 30), "6 GiB"}, {Bytes(nan), "?"},
 		{Rate(38.21), "38.2/s"}, {Rate(0.5), "30/min"}, {Rate(0.97), "0.97/s"}, {Rate(0.001), "3.6/h"}, {Rate(0.00001), "0.86/day"}, {Rate(0), "0/s"}, {Rate(-1), "0/s"}, {Rate(3300), "3,300/s"}, {Rate(nan), "?"},
 		{RateWithin(38.2, 0.05), "38.2 ± 0.05/s"}, {RateWithin(0, 0.5), "0 ± 30/min"}, {RateWithin(2, 0), "2/s"},
+		{RateInWords(1, "new producers"), "1 new producer a second"},
+		{RateInWords(1.0/60, "new entries"), "1 new entry a minute"},
 		{RateInWords(38.21, "new producers"), "38 new producers a second"}, {RateInWords(0.5, ""), "30 a minute"}, {RateInWords(0.001, "births"), "3.6 births an hour"}, {RateInWords(0.00001, ""), "0.9 a day"}, {RateInWords(0, ""), "0 a second"}, {RateInWords(inf, "x"), "? x a second"},
 		{Span(-1), "never"}, {Span(0), "0 s"}, {Span(0.0123), "12 ms"}, {Span(60), "1 min"}, {Span(600), "10 min"}, {Span(86400), "1 day"}, {Span(100 * 60), "1.7 h"}, {Span(4 * 86400), "4 days"}, {Span(1e9), "32 years"}, {Span(inf), "?"},
 		{SpanInWords(0), "0 seconds"}, {SpanInWords(1), "1 second"}, {SpanInWords(90), "1.5 minutes"}, {SpanInWords(3600), "1 hour"}, {SpanInWords(3.94 * 86400), "3.9 days"}, {SpanInWords(0.5), "500 milliseconds"}, {SpanInWords(-1), "never"},

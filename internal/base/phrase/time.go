@@ -53,16 +53,28 @@ func RateWithin(perSecond, plusMinus float64) string {
 	return Significant(max(0, perSecond)*u.seconds) + " ± " + Significant(plusMinus*u.seconds) + u.shortPer
 }
 
-// RateInWords is so many a second, for sentences: "38 a second", and "38 new producers a second" if what is "new producers".
+// RateInWords is so many a second, for sentences: "38 a second", and "38 new producers a second" if what is "new
+// producers". what must be a regular plural, because a rate of one takes its singular.
 func RateInWords(perSecond float64, what string) string {
-	if what != "" {
-		what += " "
+	number, per := unknown, "a second"
+	if finite(perSecond) {
+		u := rateUnit(perSecond)
+		number, per = Number(max(0, perSecond)*u.seconds), u.per
 	}
-	if !finite(perSecond) {
-		return unknown + " " + what + "a second"
+	switch {
+	case what == "":
+		return number + " " + per
+	case number == "1":
+		what = singular(what)
 	}
-	u := rateUnit(perSecond)
-	return Number(max(0, perSecond)*u.seconds) + " " + what + u.per
+	return number + " " + what + " " + per
+}
+
+func singular(plural string) string {
+	if stem, found := strings.CutSuffix(plural, "ies"); found {
+		return stem + "y"
+	}
+	return strings.TrimSuffix(plural, "s")
 }
 
 // Span is a length of time in seconds, for tables: "3.9 days", "2 h", "10 min", "12 ms". Negative means never.

@@ -65,7 +65,6 @@ func (d *diagnosis) onlyLeakWords() string {
 		return ""
 	}
 	words := t.Name + " gets " + phrase.RateInWords(t.BirthsPerSecond, "new producers")
-	words = strings.Replace(words, " 1 new producers", " 1 new producer", 1)
 	if t.Onset != nil && t.Onset.Known {
 		layout := "2 Jan"
 		if d.Scan.Ended.Sub(t.Onset.At) > forecast.Horizon {
