@@ -3,7 +3,7 @@ version: "2"
 
 run:
   relative-path-mode: gomod
-  build-tags: [checks, e2e]
+  build-tags: [e2e]
 
 linters:
   default: none

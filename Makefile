@@ -44,15 +44,23 @@ with-cgo: ## The binary and the tests that depend on Pebble, built with cgo
 quick: ## Tests of the changed packages and their direct importers, and the rules for the code and the manual
 	$(GO) run ./test/tools/quick $(QUICK)
 
-# These programs have the build tag checks, so that `go test ./...` does not link a test binary for each.
-CHECKS = $(sort $(dir $(shell grep -rlE '^//go:build .*\<checks\>' --include='*_test.go' --exclude-dir='.?*' .)))
+# $(call programs,FLAGS) lists the packages that go.mod hides from ./...
+programs = $(or $(shell GO="$(GO)" bash scripts/programs.sh $(1)),$(error scripts/programs.sh has listed no package))
+WITH_TESTS := -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}'
+CHECKS = $(call programs,$(WITH_TESTS))
 
 # make deploy-test runs those in deploy/.
 checks: ## Tests of the programs in test/ and bench/
-	$(GO) test -tags checks -vet=off $(filter-out ./deploy/%,$(CHECKS))
+	$(GO) test -vet=off $(filter-out ./deploy%,$(CHECKS))
 
-test-long: ## The tests of test and checks, with all faults and more random histories
-	LONG_TESTS=1 $(GO) test -tags checks -vet=off -timeout 2h ./...
+checks-long: ## checks and the tests of deploy/, with all their cases, and then under the race detector
+	LONG_TESTS=1 $(GO) test -vet=off -timeout 2h $(CHECKS)
+	SLOW_TESTS=1 $(RACE) $(filter-out $(SEQUENTIAL:%=./%),$(CHECKS))
+
+# internal/lint has no long form, and reads every file. So it would end a pass of this step at every change.
+test-long: ## The tests of test, with all faults and more random histories
+	packages=$$($(GO) list $(WITH_TESTS) ./...) && \
+		LONG_TESTS=1 $(GO) test -vet=off -timeout 2h $$(echo "$$packages" | grep -vxF ottla/internal/lint)
 
 # Packages without any concurrency are left out: it makes their tests ten times as slow, and could find nothing.
 SEQUENTIAL := $(addprefix internal/, lint node/config console/match base/phrase base/clients \
@@ -81,18 +89,17 @@ race: ## The unit tests of the concurrent packages, under the race detector
 # go list fails if a package of SEQUENTIAL does not exist.
 race-rest: ## The other unit tests, under the race detector
 	omitted=$$($(GO) list $(addprefix ./,$(SEQUENTIAL)) $(CONCURRENT)) && \
-		packages=$$($(GO) list -tags pebblegozstd -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...) && \
+		packages=$$($(GO) list -tags pebblegozstd $(WITH_TESTS) ./...) && \
 		$(RACE) $$(echo "$$packages" | grep -vxF "$$omitted")
 
-# make race and race-rest leave out the tests that call longtest.Slow, and those of make checks.
+# make race and race-rest leave out the tests that call longtest.Slow.
 SLOW_FILES = $(shell grep -rlF longtest.Slow --include='*_test.go' --exclude-dir='.?*' .)
 SLOW_NAMES = $(shell awk -F '[^[:alnum:]_]' '/^func /{name = $$2} /longtest.Slow.t/{print name}' $(SLOW_FILES) | paste -sd '|')
 
 # Beside the other long steps, one package may get only a fifth of a core.
 race-long: RACE += -timeout 4h
 race-long: ## The slow tests that race and race-rest leave out, under the race detector
-	SLOW_TESTS=1 $(RACE) -run '^($(SLOW_NAMES))$$' $(filter-out $(CHECKS),$(sort $(dir $(SLOW_FILES))))
-	SLOW_TESTS=1 $(RACE) -tags pebblegozstd,checks $(filter-out $(SEQUENTIAL:%=./%/),$(CHECKS))
+	SLOW_TESTS=1 $(RACE) -run '^($(SLOW_NAMES))$$' $(filter-out $(CHECKS:%=%/),$(sort $(dir $(SLOW_FILES))))
 
 # STRESS="-base COMMIT" passes flags: see test/tools/stress.
 stress: ## Each new or changed test, 20 times, shuffled and under load
@@ -142,7 +149,7 @@ postgres-long: ## postgres with all faults, at level 2, and with a broker that d
 LINT_RULES = $(GO) test ./internal/lint
 
 lint: ## go vet, gofmt, and the rules for the code and the manual
-	$(GO) vet -tags checks,e2e ./...
+	$(GO) vet -tags e2e ./... $(call programs,-tags e2e)
 	@# Some tests download the source of other projects into .cache.
 	@! find . -name .cache -prune -o -name '*.go' -exec gofmt -l {} + | grep .
 	$(LINT_RULES)
@@ -159,7 +166,7 @@ golangci: ## golangci-lint on the code that is newer than version 0.1
 	@sed '/^#/d; s/.*/      - ^&$$/' internal/lint/testdata/older-files.txt | \
 		sed '/^    paths:/r /dev/stdin' .golangci.yml >bin/.cache/golangci.yml
 	bash scripts/tool.sh github.com/golangci/golangci-lint/v2/cmd/golangci-lint 2.12.2 run \
-		--config bin/.cache/golangci.yml --new-from-rev $(GOLANGCI_SINCE)
+		--config bin/.cache/golangci.yml --new-from-rev $(GOLANGCI_SINCE) ./... $(call programs,-tags e2e)
 
 actionlint: ## actionlint on GitHub's workflows
 	bash scripts/tool.sh github.com/rhysd/actionlint/cmd/actionlint 1.7.7 .github/workflows/*.yml
@@ -271,7 +278,7 @@ queues-long: ## queues on S3, brokers with planted mistakes, and the memory for 
 MIGRATE ?= kafka queues running cluster restore-cluster standby-cluster mishaps kafka-2.3 kafka-2.6 kafka-2.8 kafka-3.9
 
 migrate: build ## Migration, restore and standby under load and faults
-	$(E2E) ./test/e2e/migrate ottla restore standby
+	$(E2E) ./test/e2e/migrate compare-views check-deliveries ottla restore standby
 
 migrate-long: build ## Migration from several versions of Kafka, and with clusters
 	$(E2E) ./test/e2e/migrate $(MIGRATE)
@@ -361,7 +368,7 @@ microbench: ## Time and allocations of single functions
 	$(GO) test -run '^$$' -bench . -benchmem ./internal/...
 
 docs: ## Generate the references of the keys, the metrics and the commands
-	$(GO) generate -tags checks ./internal/node/config ./internal/base/metrics ./internal/cli ./deploy
+	$(GO) generate ./internal/node/config ./internal/base/metrics ./internal/cli ./deploy
 
 docs-test: build ## Every command in README.md and the manual
 	$(GO) run ./test/release/docs

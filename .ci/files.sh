@@ -6,11 +6,16 @@
 manual="docs README.md CONTRIBUTING.md SECURITY.md test/README.md"
 units="internal/*_test.go internal/sim"
 
-separate=$(echo "$manual $units" internal/lint bench test/{investigate,model} test/compat/{ecosystem,report,suites} \
+separate=$(echo "$manual $units" .ci/costs.sh internal/lint bench deploy/test test/{investigate,model} \
+  test/compat/{ecosystem,report,suites} \
   test/cluster/{frozen,racks,sharecheck,stores,txncheck,upgrade} \
   test/e2e/{console,lag,logins,migrate,mirrormaker,quotas,registry,streams} test/protocol/{conformance,reference} \
   test/release/{deployed,docs,formats} test/tools/{ci,interleavings,quick,rules,stress})
 
+# The tests of ./... read a recorded scan and these pages. internal/lint reads all files, and is in no long step.
+all_units=$(echo "$units" test/investigate/testdata test/protocol 'docs/*.schema.json' docs/pictures/terminal.svg \
+  docs/internals/formats docs/{cluster/postgres,leaks/find,operate/upgrade,start/go-tests}.md \
+  docs/reference/{audit,commands,configuration,fleet,metrics}.md)
 txncheck=test/cluster/txncheck
 console="test/e2e/console docs/operate/console-for-a-team.md docs/operate/single-sign-on.md"
 postgres="internal/cluster/logdb/postgres internal/node docs/cluster/postgres.md $txncheck"
@@ -22,6 +27,7 @@ streams="test/e2e/streams test/compat/ecosystem"
 # a step use another of them, add it here, or the step keeps a pass that no longer holds. A step without an entry
 # depends on all files. That is right for those that test, lint, copy or package the whole tree.
 declare -A own=(
+  [test-long]=$all_units [race-rest]=$all_units [race-long]=$all_units [with-cgo]=$all_units
   # Some tests in internal/ read pages of the manual, but none that these steps run.
   [race]=$units [fuzz]=$units [histories]=internal/sim
   [rules]="$units test/tools/rules"

@@ -10,6 +10,7 @@
 # A failure counts even after they have changed. An explanation is a line with the step, the word explained, and a text.
 # It applies to the earlier failures of its step that had none.
 
+source .ci/costs.sh
 source .ci/files.sh
 commit=$(git rev-parse --short=12 HEAD 2>/dev/null || true)
 shared=$(shared_files | digest "$commit" 2>/dev/null || true)

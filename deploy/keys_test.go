@@ -1,5 +1,3 @@
-//go:build checks
-
 package deploy
 
 import (
@@ -15,7 +13,7 @@ import (
 	"ottla/internal/node/config"
 )
 
-//go:generate go test -tags checks . -run TestChartKeysAreFresh -update
+//go:generate go test . -run TestChartKeysAreFresh -update
 
 var update = flag.Bool("update", false, "rewrite the chart's list of keys")
 

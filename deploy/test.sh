@@ -47,7 +47,7 @@ grafana() {
 }
 
 kubernetes() { bash "$deploy/test/run.sh"; }
-names() { (cd "$deploy" && CGO_ENABLED=0 timeout 600 go test -tags checks -vet=off -timeout 120s .); }
+names() { (cd "$deploy" && CGO_ENABLED=0 timeout 600 go test -vet=off -timeout 120s .); }
 
 syntax() { # FILE: bash reads it; it stops at errors; nothing in it comes from outside unquoted
   bash -n "$1" || return 1

@@ -15,4 +15,4 @@ if [ -z "${KUBERNETES_BIN:-}" ]; then
   fi
   export KUBERNETES_BIN=$dir/bin
 fi
-CGO_ENABLED=0 exec go test -tags checks -vet=off -count=1 -timeout 15m ./deploy/test "$@"
+CGO_ENABLED=0 exec go test -vet=off -count=1 -timeout 15m ./deploy/test "$@"

@@ -1,5 +1,3 @@
-//go:build checks
-
 // Package test installs the chart and applies the manifests on a real API server, which starts no pods. Run it with
 // run.sh, which provides the programs. Without them, the tests are skipped.
 package test

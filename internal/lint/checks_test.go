@@ -65,13 +65,13 @@ func TestStepsAreTargets(t *testing.T) {
 		bodies[m[1]] = m[2]
 	}
 	stages := strings.Join(captures(t, stageLists, script), " ")
-	costs := captures(t, costList, script)[0]
+	costs := captures(t, costList, projectFile(t, ".ci/costs.sh"))[0]
 	for _, step := range checkName.FindAllString(stages, -1) {
 		if !slices.Contains(targets, step) {
 			t.Errorf("the step %s is not a target of the Makefile with a line of help after ##", step)
 		}
 		if !strings.Contains(costs, "["+step+"]=") {
-			t.Errorf("the step %s has no cost in .ci/run", step)
+			t.Errorf("the step %s has no cost in .ci/costs.sh", step)
 		}
 		calls := makeCall.FindAllStringSubmatch(bodies[step], -1)
 		if len(calls) == 0 {

@@ -1,5 +1,3 @@
-//go:build checks
-
 package main
 
 import (

@@ -1,5 +1,3 @@
-//go:build checks
-
 package model
 
 import (

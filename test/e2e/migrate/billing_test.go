@@ -1,4 +1,4 @@
-//go:build e2e || checks
+//go:build e2e
 
 package migrate
 

@@ -1,4 +1,4 @@
-//go:build checks
+//go:build e2e
 
 package migrate
 

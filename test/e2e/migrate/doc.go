@@ -19,5 +19,6 @@
 //	kafka-3.9  SASL, ACLs, quotas, a missing permission and truncated logs
 //
 // The parts restore-cluster and standby-cluster use clusters, and add faults. The parts cost-1000 and cost-10000 are
-// measurements: on Linux, they show what an idle standby of so many topics and groups costs.
+// measurements: on Linux, they show what an idle standby of so many topics and groups costs. The parts compare-views
+// and check-deliveries test the comparisons that the others use.
 package migrate

@@ -1,4 +1,4 @@
-//go:build e2e || checks
+//go:build e2e
 
 // Package e2e has what the end-to-end tests share. Those have the build tag e2e, and test the binary of make build, or
 // the one that the flag -ottla specifies.

@@ -1,4 +1,4 @@
-//go:build checks && linux
+//go:build linux
 
 package relay
 

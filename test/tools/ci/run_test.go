@@ -1,5 +1,3 @@
-//go:build checks
-
 package ci
 
 import (
@@ -128,7 +126,7 @@ func TestPassHoldsUntilItsFilesChange(t *testing.T) {
 			{"edit internal/node/node_test.go", "test rules postgres"},
 			{"edit internal/broker/broker_test.go", "test rules"},
 			{"edit docs/cluster/postgres.md", "test postgres"},
-			{"edit README.md && edit test/README.md", "test"},
+			{"edit README.md && edit test/README.md && edit .ci/costs.sh", "test"},
 			{"edit test/cluster/txncheck/main.go", "test cluster-long postgres"},
 		},
 		"product": {

@@ -22,9 +22,6 @@ var (
 	list = flag.Bool("list", false, "only print the packages")
 )
 
-// buildTags adds the tests of the programs in test/, bench/ and deploy/.
-const buildTags = "-tags=checks"
-
 func main() {
 	flag.Parse()
 	if err := run(); err != nil {
@@ -41,7 +38,11 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	packages, err := listPackages()
+	patterns, err := worktree.AllPackages()
+	if err != nil {
+		return err
+	}
+	packages, err := listPackages(patterns...)
 	if err != nil {
 		return err
 	}
@@ -55,7 +56,7 @@ func run() error {
 		return nil
 	}
 	// Vet would also analyze every dependency. It runs in make lint.
-	cmd := exec.Command("go", append([]string{"test", buildTags, "-vet=off"}, selected...)...)
+	cmd := exec.Command("go", append([]string{"test", "-vet=off"}, selected...)...)
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {

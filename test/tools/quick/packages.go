@@ -20,10 +20,10 @@ const (
 // importGraph maps each package of the module to the packages that it or its tests import.
 type importGraph map[string][]string
 
-func listPackages() (importGraph, error) {
+func listPackages(patterns ...string) (importGraph, error) {
 	const format = `{{.ImportPath}} {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}}`
 	// With -e, a package that does not compile is listed too, and go test reports the error.
-	cmd := exec.Command("go", "list", "-e", buildTags, "-f", format, "./...")
+	cmd := exec.Command("go", append([]string{"list", "-e", "-f", format}, patterns...)...)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {

@@ -1,5 +1,3 @@
-//go:build checks
-
 package main
 
 import (
@@ -17,7 +15,7 @@ func TestAffected(t *testing.T) {
 		"a/a.go":               "package a",
 		"b/b.go":               `package b; import _ "ottla/a"`,
 		"c/c.go":               `package c; import _ "ottla/b"`,
-		"d/d_test.go":          "//go:build checks\n\n" + `package d_test; import _ "ottla/c"`,
+		"d/d_test.go":          `package d_test; import _ "ottla/c"`,
 		"e/e.go":               `package e; import _ "ottla/a/deleted"`,
 	} {
 		tree[name] = &fstest.MapFile{Data: []byte(text)}
@@ -26,7 +24,7 @@ func TestAffected(t *testing.T) {
 	if err := os.CopyFS(".", tree); err != nil {
 		t.Fatal(err)
 	}
-	packages, err := listPackages()
+	packages, err := listPackages("./...")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -47,8 +47,6 @@ func changedTests(base string, dirs ...string) (tests, omitted map[string][]stri
 	}
 	tests = map[string][]string{}
 	omitted = map[string][]string{}
-	tagged := build.Default
-	tagged.BuildTags = []string{buildTag}
 	for _, name := range changes.After {
 		if len(dirs) > 0 && !isBelow(name, dirs) {
 			continue
@@ -71,7 +69,7 @@ func changedTests(base string, dirs ...string) (tests, omitted map[string][]stri
 			decls = append(decls, own...)
 		}
 		dir := path.Dir(name)
-		built, err := tagged.MatchFile(dir, path.Base(name))
+		built, err := build.Default.MatchFile(dir, path.Base(name))
 		if err != nil {
 			return nil, nil, err
 		}

@@ -1,5 +1,3 @@
-//go:build checks
-
 package main
 
 import (
@@ -41,7 +39,7 @@ func TestChangedTests(t *testing.T) {
 	must("", os.Remove("a/old_test.go"))
 	write("b/new_test.go", "func TestMoved() {}; func FuzzNew() {}; func TestMain() {}")
 	write("b/testdata/x_test.go", "func TestData() {}")
-	for tag, test := range map[string]string{"checks": "TestCheck", "e2e": "TestSlow"} {
+	for tag, test := range map[string]string{"gc": "TestCheck", "e2e": "TestSlow"} {
 		must("", os.WriteFile("b/z_"+tag+"_test.go", []byte("//go:build "+tag+"\n\npackage p\nfunc "+test+"() {}"), 0o644))
 	}
 	got, omitted, err := changedTests("HEAD")

@@ -23,9 +23,9 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-)
 
-const buildTag = "checks"
+	"ottla/test/kit/worktree"
+)
 
 var (
 	base = flag.String("base", "origin/main",
@@ -52,7 +52,11 @@ func run() error {
 		return errors.New("-count must be at least 1")
 	case *all && !*list:
 		fmt.Println("not run: the tests with the build tag e2e")
-		return testUnderLoad(".", "./...")
+		packages, err := worktree.AllPackages()
+		if err != nil {
+			return err
+		}
+		return testUnderLoad(".", packages...)
 	}
 	tests, omitted, err := changedTests(*base, flag.Args()...)
 	if err != nil {
@@ -74,7 +78,7 @@ func run() error {
 }
 
 // testUnderLoad runs go test in dir, which may belong to a nested module.
-func testUnderLoad(dir, selection string) error {
+func testUnderLoad(dir string, selection ...string) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	runtime.GOMAXPROCS(int(*load) + 1)
@@ -84,8 +88,8 @@ func testUnderLoad(dir, selection string) error {
 			}
 		}()
 	}
-	cmd := exec.Command("go", "test", "-tags="+buildTag, "-vet=off", "-shuffle=on", "-timeout=1h",
-		fmt.Sprint("-count=", *count), selection)
+	args := []string{"test", "-vet=off", "-shuffle=on", "-timeout=1h", fmt.Sprint("-count=", *count)}
+	cmd := exec.Command("go", append(args, selection...)...)
 	cmd.Dir = dir
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
