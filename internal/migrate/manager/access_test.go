@@ -27,7 +27,7 @@ type secured struct {
 
 func secure(f *fixture, there ...acl.Rule) *secured {
 	s := &secured{fixture: f, here: acl.NewAuthorizer(acl.Options{}, nil), there: there}
-	f.manager.opts.Access = AccessTarget{
+	f.access = AccessTarget{
 		ACLs: s.here, Groups: func(context.Context) ([]string, error) { return nil, nil },
 		StoreACLs: func(add, remove []acl.Rule, ledger []catalog.Entry) error {
 			s.here.Change(add, remove)
@@ -35,6 +35,7 @@ func secure(f *fixture, there ...acl.Rule) *secured {
 			return f.catalog.SetEntries(catalog.TableCopiedAccess, ledger)
 		},
 	}
+	f.manager.opts.Access = f.access // The manager has no copy yet, so nothing reads it.
 	f.source.ControlKey(kmsg.DescribeACLs.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		f.source.KeepControl()
 		var slow bool

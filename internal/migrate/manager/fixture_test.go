@@ -59,6 +59,7 @@ type fixture struct {
 	stop     func()
 	log      bytes.Buffer
 	settings map[string]string // of the target
+	access   AccessTarget      // see secure
 	latency  time.Duration
 	pending  string // all that the last request waited for
 
@@ -128,6 +129,7 @@ func (f *fixture) open() {
 	log := slog.NewTextHandler(&f.log, nil)
 	f.manager = New(Options{
 		Instance: ownInstance, Catalog: f.catalog, Volumes: f, Metrics: f.metrics.Migration, Logger: slog.New(log), Audit: audit.New(log),
+		Access:    f.access,
 		FreeBytes: func() (int64, bool) { return 1, true },
 		HasSchema: func(_ context.Context, id int32) (bool, error) { return id <= 2, f.call("HasSchema", func() {}) },
 		Settings:  f.settings, CommitLatency: func() time.Duration { return f.latency },

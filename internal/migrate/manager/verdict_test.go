@@ -29,7 +29,7 @@ func (f *fixture) startThenEmpty(topics ...string) (isKept func() bool) {
 
 func TestEmptySourceRemovesNoAccess(t *testing.T) {
 	for name, next := range map[string]func(*fixture){
-		"restart":   func(f *fixture) { f.reopenSecured() },
+		"restart":   (*fixture).crash,
 		"new topic": func(f *fixture) { f.must(f.source.CreateTopic("mail3", 1, nil)) },
 		"same name": func(f *fixture) { f.must(f.source.CreateTopic("mail", 2, nil)) },
 	} {
@@ -47,14 +47,6 @@ func TestEmptySourceRemovesNoAccess(t *testing.T) {
 			})
 		})
 	}
-}
-
-// reopenSecured restarts the manager with the same authorizer.
-func (f *fixture) reopenSecured() {
-	target := f.manager.opts.Access
-	f.crash()
-	f.pass(0)
-	f.manager.opts.Access = target
 }
 
 func TestRemovalsAreFollowedBesideADeletedTopic(t *testing.T) {
@@ -82,7 +74,7 @@ func TestDeletingTheCopiesRemovesNoAccess(t *testing.T) {
 					func() { f.must(f.catalog.DeleteTopic("mail")) },
 					func() { f.must(f.source.CreateTopic("mail3", 2, nil)) }, // The fixture never frees a name.
 					func() { f.startStandby("mail|mail3") },
-					f.reopenSecured,
+					f.crash,
 				} {
 					step()
 					f.pass(time.Minute)
