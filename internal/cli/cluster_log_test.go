@@ -289,6 +289,45 @@ func TestMoveLogAfterFailover(t *testing.T) {
 	})
 }
 
+// TestExportWarnsOfMissingCommits reads from a server that lacks the last row of a dead broker. Nothing proves that.
+func TestExportWarnsOfMissingCommits(t *testing.T) {
+	const warning = "the copy may lack the newest commits of volume "
+	source := splitStore(t)
+	source.run("cluster export backup", 0)
+	for name, replace := range map[string]func(s *testStore, successor *testDatabase){
+		"standby": func(_ *testStore, successor *testDatabase) { successor.Promote() },
+		"clone":   (*testStore).startAsClone,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newTestStore(t, source.fs)
+			successor, primary := s.withDatabases()
+			s.run("cluster import backup", 0)
+			s.dieWithRow(primary, 1, func() { successor.Restore(primary.Mem) })
+			if out := s.run("cluster export whole-"+name+" --log b", 0); strings.Contains(out, warning) {
+				t.Errorf("%s: the export from the primary warns:\n%s", name, out)
+			}
+
+			replace(s, successor)
+			s.run("cluster check --log a", 0, "volume_1: the database has had a failover")
+			s.run("cluster export salvaged-"+name+" --log a --accept-loss", 0, warning+"1")
+			if out := s.run("cluster export behind-"+name+" --log a", 0, warning+"1"); strings.Count(out, warning) != 1 {
+				t.Errorf("%s: want a warning only for the volume with an open tail:\n%s", name, out)
+			}
+		})
+	}
+}
+
+// startAsClone gives db a start time at which, by the heartbeat of a dead broker, the server of volume 1 was running.
+func (s *testStore) startAsClone(db *testDatabase) {
+	last, err := volume.LastOf(s.t.Context(), s, 1)
+	s.must(err)
+	server, _ := db.Server()
+	original := logdb.Instance{Timeline: server.Timeline, Started: 1_000, First: 1_000, Last: 60_000}
+	s.beat(member.Entry{Servers: member.Servers{last.Database: original}})()
+	server.Instance = logdb.Instance{Timeline: server.Timeline, Started: 30_000, First: 30_000, Last: 90_000}
+	db.SetServer(server)
+}
+
 func TestOnlyVolumeContinuesAfterFailover(t *testing.T) {
 	source := newTestStore(t, disk.NewMem())
 	_, stop := source.serve()

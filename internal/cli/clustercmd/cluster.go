@@ -130,6 +130,9 @@ without the database, or with one that has lost rows, and says which commits it 
 		"omit corrupt records and lost commits from the copy, and list them")
 	run := func(cmd *cobra.Command, store string, db clustertool.Database, args []string, logger *slog.Logger) error {
 		o := clustertool.ExportOptions{FS: env.FS, Location: store, Dir: args[0], Database: db, Logger: logger}
+		o.Doubtful = func(volume uint32) {
+			output.PrintLine(cmd.OutOrStdout(), "note: the database has had a failover, so the copy may lack the newest commits of volume %d. Keep your earlier backups, and export again when all volumes are served", volume)
+		}
 		var err error
 		if acceptLoss {
 			err = exportSalvaged(cmd.Context(), o, cmd.OutOrStdout())

@@ -131,6 +131,16 @@ func (v storedVolume) verifyTail(
 	return v.tail.Verify(ctx, store, seen)
 }
 
+// noteCopy makes the tail of v doubtful if db is only a copy of the server that has acknowledged its rows. It returns
+// volume.ErrDoubtful if a broker would then stop the volume.
+func (v storedVolume) noteCopy(db logdb.Database, heartbeats []member.Entry) error {
+	server, _ := db.Server()
+	if !member.UsedOriginal(heartbeats, v.last.Database, server.Instance) {
+		return nil
+	}
+	return v.tail.NoteCopy(server)
+}
+
 // checkRows returns ErrRowsLost if the rows in db do not continue the log of v, or if a committed row is in neither.
 // unproven reports that only a failover casts doubt on them.
 func (v storedVolume) checkRows(
@@ -143,9 +153,8 @@ func (v storedVolume) checkRows(
 	if v.last, v.tail, err = volume.ReadTail(ctx, store, db, v.Number); err == nil {
 		_, err = v.verifyTail(ctx, store, heartbeats)
 	}
-	server, _ := db.Server()
-	if err == nil && member.UsedOriginal(heartbeats, v.last.Database, server.Instance) {
-		err = v.tail.NoteCopy(server)
+	if err == nil {
+		err = v.noteCopy(db, heartbeats)
 	}
 	if err == nil && v.tail.Doubtful() {
 		err = volume.CheckDatabase(ctx, store, db, v.Number)

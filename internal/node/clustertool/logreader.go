@@ -101,6 +101,9 @@ func (r logReader) readDamagedEnd(ctx context.Context, v *storedVolume, corrupti
 func (r logReader) verifyTails(ctx context.Context, all []storedVolume) error {
 	errs := fanout.All(len(all), logReadsMax, func(i int) error {
 		v := &all[i]
+		if r.db != nil {
+			_ = v.noteCopy(r.db, r.heartbeats) // A command that only reads reports the doubt, and continues.
+		}
 		usable, err := v.verifyTail(ctx, r.store, r.heartbeats)
 		switch {
 		case errors.Is(err, volume.ErrCorrupt):

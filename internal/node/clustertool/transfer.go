@@ -227,6 +227,8 @@ type ExportOptions struct {
 	// Salvage, if set, makes Export accept damage; see volume.Salvage. It replaces Finish, and must repair the copies.
 	// It is called once, with all volumes in ascending order, before the export is marked as complete.
 	Salvage func([]Copied) error
+	// Doubtful, if set, is first called for each volume whose newest rows the database may have lost in a failover.
+	Doubtful func(volume uint32)
 	// Store and Peers replace the store at Location and the connections to its brokers, for simulations.
 	Store objects.Store
 	Peers peers.Transport
@@ -287,6 +289,11 @@ func Export(ctx context.Context, o ExportOptions) (err error) {
 	}
 	if err != nil {
 		return fmt.Errorf("store %s: %w", o.Location, err)
+	}
+	for _, v := range all {
+		if o.Doubtful != nil && v.source(all).tail.Doubtful() {
+			o.Doubtful(v.Number)
+		}
 	}
 	from := volume.Options{Store: store, Local: o.FS, Dir: o.Dir, Interval: -1, Logger: o.Logger}
 	if len(all) > 1 {

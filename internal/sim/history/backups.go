@@ -30,7 +30,7 @@ type historyBackup struct {
 	site         *world.Cluster
 	began, ended time.Time
 	topics       []*ledger.Topic // that it surely has
-	needsRepair  bool            // the export has said that its volumes differ
+	unreliable   bool            // the export has said that its volumes differ, or that it may lack commits
 }
 
 func (b *historyBackup) String() string { return "the backup of " + ledger.ClockTime(b.began) }
@@ -73,7 +73,7 @@ func (h *simHistory) takeBackup(rng *rand.Rand) bool {
 	if b == nil {
 		return false
 	}
-	if b.needsRepair { // The operator does not rely on it.
+	if b.unreliable {
 		h.Report("delete a backup", h.laptop.RemoveAll(b.dir))
 		return true
 	}
@@ -139,8 +139,8 @@ func (h *simHistory) exportStore(b *historyBackup, _ *rand.Rand) bool {
 	if r.code != 0 && !h.faulty {
 		h.Report("export", fmt.Errorf("the command fails without a fault: %s", r.output()))
 	}
-	b.needsRepair = strings.Contains(r.stdout, volumesDiffer)
-	if b.needsRepair && !h.plan.has("failovers") {
+	b.unreliable = strings.Contains(r.stdout, volumesDiffer) || strings.Contains(r.stdout, mayLackCommits)
+	if b.unreliable && !h.plan.has("failovers") {
 		h.Report("export", ledger.RuleClaim.Broken("without a failover it says: %s", r.stdout))
 	}
 	return r.code == 0

@@ -25,7 +25,8 @@ const (
 	// shortlyBefore bounds these words of move-log, which gives no figure. An excuse without an end would hide faults.
 	shortlyBefore = 5 * time.Second
 
-	volumesDiffer = "the volumes differ"
+	volumesDiffer  = "the volumes differ"
+	mayLackCommits = "the copy may lack the newest commits"
 )
 
 var (

@@ -32,7 +32,7 @@ func (h *simHistory) tryNewCluster(rng *rand.Rand) bool {
 	defer h.rest()
 	h.restWithoutResuming()
 	b := h.newBackup(rng)
-	if b == nil || b.needsRepair || h.t.Failed() {
+	if b == nil || b.unreliable || h.t.Failed() {
 		return false
 	}
 	c := h.C.Neighbour(world.Options{
