@@ -12,7 +12,7 @@ part=${2:?usage: run.sh PATH/TO/ottla rates|leak|memory|compare}
 [ -n "${SECRETS:-}" ] || exec "$harness" with "$1" -- bash "$here/run.sh" "$@"
 dir=$(mktemp -d)
 leak='' failed=0
-trap '[ -z "$leak" ] || kill $leak; "$harness" kill "$dir/kafka"; rm -rf "$dir"' EXIT
+trap '[ -z "$leak" ] || kill $leak; "$harness" kill "$dir/kafka"; "$harness" kill "$dir/control"; rm -rf "$dir"' EXIT
 [ "$part" = compare ] || bash "$compat/jars.sh"
 (cd "$here" && go build -o "$dir/quotas" .)
 java=(java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$compat/.cache/libs/*")
@@ -69,15 +69,18 @@ fill() { # TOPIC BROKER
   "$OTTLA" produce "$1" -b "$2" --compression none
 }
 
-# latencies prints the median latency of each healthy application.
+# latencies prints the median latency of each healthy application, and then that of the same applications on a broker
+# without a leak. Both are measured at the same time, because a disk's time for fsync can drift by half within a minute.
 latencies() { # BROKER LOGIN
   local app running=()
   for app in billing search audit; do
     "$dir/quotas" steady "$1" $app ${2:+$app} >"$dir/$app" &
     running+=($!)
+    "$dir/quotas" steady "$control" $app >"$dir/control-$app" &
+    running+=($!)
   done
   wait "${running[@]}"
-  cat "$dir/billing" "$dir/search" "$dir/audit" | paste -s
+  cat "$dir"/{,control-}{billing,search,audit} | paste -s
 }
 
 # first prints a field of the first source of `ottla producers top`.
@@ -99,7 +102,8 @@ leak_on() { # BROKER [USER]
   "$OTTLA" producers top "${admin[@]}"
   judge "births a second under the quota" "$(first births_per_second)" 0.7 1.3
   for i in 0 1 2; do
-    judge "median ms of an application: ${before[i]} before the leak, ${during[i]} beside it, under its quota" "${after[i]}" 0 "$(awk "BEGIN {print 1.25 * ${before[i]}}")"
+    echo "median ms of an application: ${before[i]} before the leak, and ${during[i]} beside it"
+    judge "under the quota, with ${after[i + 3]} on the other broker" "${after[i]}" 0 "$(awk "BEGIN {print 1.25 * ${after[i + 3]}}")"
   done
   kill $leak
   wait $leak || true
@@ -112,6 +116,9 @@ leak() {
   admin=(--config "$SECRETS/admin.properties")
   for name in billing search audit mailer; do NEW_PASSWORD=$PASSWORD "$OTTLA" user add $name "${admin[@]}" >/dev/null; done
   for name in billing search audit mails; do "$OTTLA" topic create $name "${admin[@]}" >/dev/null; done
+  "$harness" ottla "$OTTLA" "$dir/control"
+  control=$(<"$dir/control/address")
+  for name in billing search audit; do "$OTTLA" topic create $name -b "$control" >/dev/null; done
   echo "== with logins"
   leak_on "$BOOTSTRAP_SASL_PLAINTEXT" mailer
   echo "== without logins"
