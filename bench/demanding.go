@@ -82,12 +82,13 @@ func produceRequest(topic string, partitions int, records []byte) *kmsg.ProduceR
 }
 
 // pipeline sends the requests that next returns until it returns nil, with inFlightMax in flight. It does not retry.
+// Each response has its own timeout, because the caller decides how long the load lasts.
 func pipeline(ctx context.Context, address string, next func() (*kmsg.ProduceRequest, error)) (failure error) {
 	err := withConn(ctx, []string{address}, func(c *conn) error {
 		failure = c.SetDeadline(time.Now().Add(toolMax))
 		for waiting, more := 0, true; failure == nil && (more || waiting > 0); {
 			if !more || waiting == inFlightMax {
-				failure = receiveAcks(c)
+				failure = cmp.Or(receiveAcks(c), c.SetDeadline(time.Now().Add(toolMax)))
 				waiting--
 				continue
 			}

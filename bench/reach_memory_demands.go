@@ -33,6 +33,7 @@ func prepareDemands(ctx context.Context, k *bed.Broker) (demands []demand, err e
 	for i := range fleets {
 		places = append(places, &fleets[i])
 	}
+	start := time.Now()
 	err = each(ctx, places, func(ctx context.Context, f **fleet) (err error) {
 		*f, err = newFleet(ctx, k, fleetTopic, demandFleetProducers)
 		return err
@@ -40,6 +41,8 @@ func prepareDemands(ctx context.Context, k *bed.Broker) (demands []demand, err e
 	if err != nil {
 		return nil, fmt.Errorf("failed to start the fleets: %w", err)
 	}
+	fmt.Printf("the fleets have written their first %d batches in %.1f s\n",
+		demandFleets*demandFleetProducers*fleetPartitions*fleetRampRounds, time.Since(start).Seconds())
 	for _, f := range fleets {
 		demands = append(demands, func(ctx context.Context, stop <-chan struct{}) error {
 			return f.write(ctx, k, func() bool { return !isClosed(stop) })
