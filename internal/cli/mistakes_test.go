@@ -54,6 +54,8 @@ func TestCopiesCarryPins(t *testing.T) {
 	check(standby)
 	primary.want(0, "topic alter kept --set protected=false")
 	primary.want(0, "produce kept")
+	// A copy that is known to lack records would block the restore.
+	standby.want(0, "consume kept --from start --follow -n 3 --idle-timeout 1m")
 	primary.want(0, "topic alter kept --unset retention.ms --validate-only", "can delete records")
 	primary.want(0, "topic delete kept")
 	primary.want(0, "migrate start --topics kept --from "+standby.addr, "a standby does not compact")
