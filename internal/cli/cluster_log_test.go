@@ -307,8 +307,13 @@ func TestExportWarnsOfMissingCommits(t *testing.T) {
 				t.Errorf("%s: the export from the primary warns:\n%s", name, out)
 			}
 
+			if out := s.run("cluster dump catalog.log --volume 1 --log b", 0); strings.Contains(out, "failover") {
+				t.Errorf("%s: the dump from the primary warns:\n%s", name, out)
+			}
+
 			replace(s, successor)
 			s.run("cluster check --log a", 0, "volume_1: the database has had a failover")
+			s.run("cluster dump catalog.log --volume 1 --log a", 0, "the file may lack the newest commits of volume 1")
 			s.run("cluster export salvaged-"+name+" --log a --accept-loss", 0, warning+"1")
 			if out := s.run("cluster export behind-"+name+" --log a", 0, warning+"1"); strings.Count(out, warning) != 1 {
 				t.Errorf("%s: want a warning only for the volume with an open tail:\n%s", name, out)

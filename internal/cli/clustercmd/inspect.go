@@ -287,6 +287,9 @@ func newClusterDump(env *cmdenv.Env) *cobra.Command {
 			Logger:   logger,
 		}
 		return clustertool.InspectStore(cmd.Context(), o, func(v clustertool.Inspected) error {
+			if v.Doubtful {
+				output.PrintLine(cmd.ErrOrStderr(), "note: the database has had a failover, so the file may lack the newest commits of volume %d", *number)
+			}
 			_, err := inspect.Dump(v.FS, filepath.Join(v.Dir, args[0]), cmd.OutOrStdout())
 			if errors.Is(err, fs.ErrNotExist) && v.Share.Modulus > 1 {
 				if other, found := inspect.VolumeOf(v, args[0]); found && other != *number {
