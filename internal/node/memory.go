@@ -19,6 +19,9 @@ const (
 	memoryLimitFull = 4 << 30
 	// runtimeShare is the part of the limit that Go's runtime gets. The rest is for the program's code and the kernel.
 	runtimeShare = 0.8
+	// reserveBytesMin is the least that the runtime leaves of a supported limit. The program's code takes about 50 MiB
+	// of any limit, and the runtime exceeds its own in a burst.
+	reserveBytesMin = 128 << 20
 	// runtimeBytesMin keeps a limit in the wrong unit from making the garbage collector run all the time.
 	runtimeBytesMin = 64 << 20
 	// scaleMin is the smallest part of their full size that buffers get.
@@ -53,7 +56,7 @@ func FitMemory(
 	if limit.bytes == 0 && goLimit == 0 {
 		return c, 0
 	}
-	runtimeBytes = cmp.Or(goLimit, max(limit.available, runtimeBytesMin))
+	runtimeBytes = cmp.Or(goLimit, limit.forRuntime())
 
 	goLimitIsTighter := goLimit > 0 && (limit.bytes == 0 || goLimit < limit.available)
 	if goLimitIsTighter {
@@ -81,8 +84,14 @@ func FitMemory(
 // memoryLimit is a limit on the memory of the process.
 type memoryLimit struct {
 	bytes     int64  // 0 if there is none
-	available int64  // the part of bytes that Go's runtime may use
+	available int64  // the part of bytes to which the buffers are scaled
 	source    string // for the log
+}
+
+// forRuntime returns the limit for Go's runtime if GOMEMLIMIT is not set.
+func (l memoryLimit) forRuntime() int64 {
+	reserve := min(reserveBytesMin, l.bytes/(memoryLimitMin/reserveBytesMin)) // less of a limit that is too small
+	return max(min(l.available, l.bytes-reserve), runtimeBytesMin)
 }
 
 // readMemoryLimit returns the limit of memory.limit.bytes, or else that of the cgroup.

@@ -266,7 +266,7 @@ var mainKeys = []Key{
 	{Name: "http.pprof.enable", Type: Boolean, Default: "false", Section: SectionProcess,
 		Doc: "Whether to serve Go profiles under /debug/pprof/ at http.listener."},
 	{Name: "memory.limit.bytes", Type: Long, Default: "0", Section: SectionProcess,
-		Doc: "The memory that the process may use, such as the limit of its container. 0 uses the limit of its cgroup, if there is one. The broker gives 80 % of it to Go's runtime, unless GOMEMLIMIT is set, and shrinks the buffers that you have not set so that they fit. The smallest supported limit is 512 MiB."},
+		Doc: "The memory that the process may use, such as the limit of its container. 0 uses the limit of its cgroup, if there is one. The broker gives 75 to 80 % of it to Go's runtime, unless GOMEMLIMIT is set, and shrinks the buffers that you have not set so that they fit. The smallest supported limit is 512 MiB."},
 	{Name: "shutdown.deadline.ms", Type: Long, Default: "10000", Min: 1, Section: SectionProcess,
 		Doc: "How long a stopping broker waits for requests in progress."},
 	{Name: "logging.level", Type: String, Default: "info", Choices: []string{"debug", "info", "warn", "error"}, Flag: "log-level", Section: SectionProcess,

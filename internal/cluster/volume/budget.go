@@ -100,10 +100,24 @@ func (b *Budget) share(limit int64) int64 {
 // checkpointBytes returns the growth of the log at which a checkpoint starts.
 func (v *Volume) checkpointBytes() int64 { return v.options.Budget.share(v.options.CheckpointBytes) }
 
+// waitingShare returns one volume's part of the memory for changes that wait for the store.
+func (b *Budget) waitingShare() int64 {
+	return b.share(b.scaled(sharedWaitingBytesMax, sharedWaitingBytesFloor))
+}
+
 // waitingLimit returns the amount of buffered changes at which writes block.
 func (v *Volume) waitingLimit() int64 {
 	b := v.options.Budget
-	own := b.scaled(waitingBytesMax, waitingBytesFloor)
-	shared := b.scaled(sharedWaitingBytesMax, sharedWaitingBytesFloor)
-	return min(own, b.share(shared))
+	share := b.waitingShare()
+	if b != nil && b.scale.Reduced() {
+		// The commit in progress is as large as the buffer, and a small heap has no room for the share twice.
+		share /= 2
+	}
+	return min(b.scaled(waitingBytesMax, waitingBytesFloor), share)
+}
+
+// tailLimit returns the size of the rows without a bundle at which commits wait.
+func (v *Volume) tailLimit() int64 {
+	b := v.options.Budget
+	return min(tailBytesMax, b.scaled(waitingBytesMax, waitingBytesFloor), b.waitingShare())
 }

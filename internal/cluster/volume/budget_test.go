@@ -9,15 +9,18 @@ import (
 
 func TestScaledBudget(t *testing.T) {
 	for _, c := range []struct {
-		budget                   *Budget
-		volumes, waiting, nearby int64
+		budget                         *Budget
+		volumes, waiting, tail, nearby int64
 	}{
-		{NewScaledBudget(1), 1, 128 << 20, 48 << 20}, {NewScaledBudget(0), 8, 64 << 20, 48 << 20},
-		{NewScaledBudget(0.125), 1, 32 << 20, 6 << 20}, {NewScaledBudget(0.125), 8, 8 << 20, 4 << 20},
+		{NewScaledBudget(1), 1, 128 << 20, 64 << 20, 48 << 20},
+		{NewScaledBudget(0), 8, 64 << 20, 64 << 20, 48 << 20},
+		{NewScaledBudget(0.125), 1, 32 << 20, 32 << 20, 6 << 20},
+		{NewScaledBudget(0.125), 8, 4 << 20, 8 << 20, 4 << 20},
 	} {
 		c.budget.count.Store(c.volumes)
-		if v := (&Volume{options: Options{Budget: c.budget}}); v.waitingLimit() != c.waiting || v.nearbyLimit() != c.nearby {
-			t.Errorf("%+v: got %d and %d", c, v.waitingLimit(), v.nearbyLimit())
+		v := &Volume{options: Options{Budget: c.budget}}
+		if v.waitingLimit() != c.waiting || v.tailLimit() != c.tail || v.nearbyLimit() != c.nearby {
+			t.Errorf("%+v: got %d, %d and %d", c, v.waitingLimit(), v.tailLimit(), v.nearbyLimit())
 		}
 	}
 }

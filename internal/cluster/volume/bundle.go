@@ -34,8 +34,6 @@ func (v *Volume) enqueue(t *tail, b changeSet, urgent bool) {
 	}
 }
 
-func (v *Volume) tailLimit() int64 { return min(tailBytesMax, v.waitingLimit()) }
-
 // awaitTailRoom blocks while the rows without a bundle are too old or too large.
 func (v *Volume) awaitTailRoom(t *tail) error {
 	v.mu.Lock()
