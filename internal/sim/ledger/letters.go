@@ -122,6 +122,9 @@ func (q *Queue) checkRejections(found []*JobAck, drained bool) error {
 				continue
 			}
 			excuse := q.excuseForLetter(a)
+			if excuse == nil && !binding {
+				excuse = q.excuseForAnyLetter(acks)
+			}
 			if excuse == nil {
 				return RuleVanishes.Broken("%v was rejected at %s, and has no dead letter", r, ClockTime(a.Sent))
 			}
@@ -159,6 +162,20 @@ func (q *Queue) excuseForLetter(a *JobAck) *Excuse {
 		return excuseSkippedRejection
 	case slices.ContainsFunc(q.letters.Removals, func(x *Removal) bool { return x.mayFollow(a, q.knownToAll(x)) }):
 		return excuseLaggingLetter
+	}
+	return nil
+}
+
+// excuseForAnyLetter returns why one of a job's rejections may lack its letter, or nil. That one may have finished the
+// job, so that the broker has ignored the late ones.
+func (q *Queue) excuseForAnyLetter(acks []*JobAck) *Excuse {
+	for _, a := range acks {
+		if a.Ack != share.Reject || !a.MayTakeEffect() {
+			continue
+		}
+		if excuse := q.excuseForLetter(a); excuse != nil {
+			return excuse
+		}
 	}
 	return nil
 }

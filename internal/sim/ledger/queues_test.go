@@ -28,6 +28,26 @@ func (j *judgedLedger) withoutLetter(group string, afterDeletion func(*Queue)) e
 	return errors.Join(err, q.checkRejections(nil, true))
 }
 
+// rejectedLate checks a job that two workers have fetched. One rejects it after its lock has ended, and after the
+// dead-letter topic was deleted. The other acknowledges it in time, and before the deletion.
+func (j *judgedLedger) rejectedLate(group string, inTime int8) error {
+	q, letters := j.AddQueue(group, j.p.Topic), &Topic{Name: "letters of " + group, Partitions: 1}
+	q.UseLetters(letters, true)
+	job := j.reads(j.stored(nil)).Records[0]
+	late, lateErr := q.deliver(j.Now(), 0, job, 1)
+	late.Ack = share.Reject
+	world.Elapse(jobLock)
+	second, secondErr := q.deliver(j.Now(), 0, job, 2)
+	second.Ack = inTime
+	j.concludeAck(q.acknowledge(0, []Delivery{second}), nil)
+	world.Elapse(catalogLagMax)
+	j.Conclude(j.DeleteTopic(letters), nil)
+	world.Elapse(2 * catalogLagMax)
+	j.concludeAck(q.acknowledge(0, []Delivery{late}), nil)
+	j.Conclude(j.CreateTopic(letters), nil)
+	return errors.Join(lateErr, secondErr, q.checkRejections(nil, true))
+}
+
 var queueJudgements = []judgement{
 	{"skipped after a refused acknowledgement", RuleRefusal, "has skipped", func(j *judgedLedger) (error, error) {
 		q := j.AddQueue("g", j.p.Topic)
@@ -44,5 +64,8 @@ var queueJudgements = []judgement{
 		}
 		accepted := errors.Join(j.withoutLetter("soon", func(*Queue) {}), j.withoutLetter("cut off", late(true)))
 		return accepted, j.withoutLetter("healthy", late(false))
+	}},
+	{"only rejected late", RuleVanishes, "has no dead letter", func(j *judgedLedger) (error, error) {
+		return j.rejectedLate("finished", share.Reject), j.rejectedLate("open", share.Release)
 	}},
 }
