@@ -82,7 +82,7 @@ func (h *simHistory) setProtection(rng *rand.Rand, on bool) bool {
 		return false
 	}
 	if on {
-		for _, millis := range h.longerPins() {
+		for _, millis := range h.longerDefaults() {
 			h.enterRetention(p.Topic, h.Send(world.ToController()), millis) // The next audit finds the outcome.
 		}
 	}

@@ -38,10 +38,12 @@ func retentionIn(millis string) time.Duration {
 	return time.Duration(max(n, 0)) * time.Millisecond
 }
 
+func retentionName(t *ledger.Topic) string { return "the retention of " + t.Name }
+
 // retentionOf returns the retention in effect, because a copy or a protection turns an inherited one into a setting.
 func retentionOf(l *ledger.Ledger, t *ledger.Topic) *ledger.Value {
 	return l.Value(ledger.Value{
-		Name:  "the retention of " + t.Name,
+		Name:  retentionName(t),
 		Kind:  "setting",
 		Topic: t,
 		Home:  world.ToController(),
@@ -118,12 +120,12 @@ func (h *simHistory) sharedRetentions() []string {
 	return all
 }
 
-var excuseLongerPin = ledger.NewExcuse("a pin may keep the longer default of a replaced broker",
+var excuseLongerDefault = ledger.NewExcuse("a pin or a copy may keep the longer default of a replaced broker",
 	"That default stays in effect for an hour, and no broker of a history runs that long: docs/runbooks/settings-differ.md, docs/reference/protected-topics.md#pins.")
 
-// longerPins returns the retentions that a new pin may get instead of the default. A broker that was replaced before
-// the files were edited still counts with its former default, and a pin keeps what any broker would keep.
-func (h *simHistory) longerPins() []string {
+// longerDefaults returns the retentions that a new pin or a copy may get instead of the default. A broker that was
+// replaced before the files were edited still counts with its former default, and both keep what any broker would keep.
+func (h *simHistory) longerDefaults() []string {
 	if !h.plan.has("replacements") || !h.plan.has("settings") {
 		return nil
 	}
@@ -140,8 +142,21 @@ func (h *simHistory) longerPins() []string {
 	if len(longer) == 0 || !h.MayBe(h.defaultRetention(), "") {
 		return nil
 	}
-	excuseLongerPin.Use() // The ledger cannot tell whether the pin then takes one of them.
+	excuseLongerDefault.Use() // The ledger cannot tell whether the topic then takes one of them.
 	return longer
+}
+
+// hasLongerDefault reports whether v is a retention, and a copy has one of longerDefaults for it.
+func (h *simHistory) hasLongerDefault(k *ledger.Client, v *ledger.Value) bool {
+	if v.Topic == nil || v.Name != retentionName(v.Topic) {
+		return false
+	}
+	longer := h.longerDefaults()
+	if len(longer) == 0 {
+		return false
+	}
+	got, err := v.Read(k)
+	return err == nil && slices.Contains(longer, got)
 }
 
 // allShorter reports whether each retention of a is shorter than each of b.
@@ -219,7 +234,7 @@ func (h *simHistory) unsetRetention(rng *rand.Rand) bool {
 	}
 	possible := h.inheritedRetentions()
 	if h.plan.has("protection") && h.MayBe(topicSettingOf(h.Ledger, p.Topic, protectedKey), "true") {
-		possible = append(possible, h.longerPins()...)
+		possible = append(possible, h.longerDefaults()...)
 	}
 	h.alterRetention(rng, p.Topic, possible, "--unset", retentionKey)
 	return true
@@ -235,7 +250,7 @@ func (h *simHistory) heirs() (all []*ledger.Topic) {
 			continue
 		}
 		s, err := describeTopicSetting(k, t, retentionKey)
-		h.Report("the retention of "+t.Name, err)
+		h.Report(retentionName(t), err)
 		if s.value != "" && !s.own && !h.isProtected(t) {
 			all = append(all, t)
 		}

@@ -251,6 +251,8 @@ func (h *simHistory) auditClaims(k *ledger.Client, claims standbyClaims) {
 			h.reportClaim("offsets", until, h.auditOffsetOfCopy(k, v, until, claims))
 		case v.Kind == "quota" && h.keptQuota(claims, v, until):
 			excuseKeptQuota.Use()
+		case h.hasLongerDefault(k, v):
+			continue
 		default:
 			h.reportClaim(v.Name, until, h.AuditValueOfCopy(k, v, until))
 		}
