@@ -247,6 +247,42 @@ func TestAwaitGroups(t *testing.T) {
 	}
 }
 
+// TestOffsetWithoutTopicName lets the lookup of a topic id fail. The offset must not count as missing, or a reset to
+// the current offsets would skip all records, and its undo would remove the offset.
+func TestOffsetWithoutTopicName(t *testing.T) {
+	f := newAdminFixture(t)
+	f.group("g", 5)
+	hideName := func() {
+		f.fake.ControlKey(int16(kmsg.OffsetFetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
+			resp.Groups = []kmsg.OffsetFetchResponseGroup{{Group: "g", Topics: []kmsg.OffsetFetchResponseGroupTopic{
+				{TopicID: [16]byte{1}, Partitions: []kmsg.OffsetFetchResponseGroupTopicPartition{{Offset: 5}}},
+			}}}
+			return resp, nil, true
+		})
+	}
+	first := map[string][]int32{"t": {0}}
+
+	hideName()
+	details, err := f.DescribeGroups(t.Context(), "g")
+	f.must(err)
+	moves, err := f.PlanReset(t.Context(), details[0].Positions, Reset{To: ToCurrent, Topics: first})
+	if !errors.Is(err, errUnnamedTopic) {
+		t.Errorf("a reset is planned as %+v, %v", moves, err)
+	}
+	if _, err := details[0].PlanDeletion(first); !errors.Is(err, errUnnamedTopic) {
+		t.Errorf("the plan of a deletion returns %v", err)
+	}
+
+	hideName()
+	details, err = f.AwaitGroups(t.Context(), "g")
+	f.must(err)
+	moves, err = f.PlanReset(t.Context(), details[0].Positions, Reset{To: ToCurrent, Topics: first})
+	if err != nil || moves[0].To != 5 {
+		t.Errorf("after a retry, a reset is planned as %+v, %v", moves, err)
+	}
+}
+
 func TestDeleteRecordsChecksAllPartitionsFirst(t *testing.T) {
 	f := newAdminFixture(t)
 	if _, err := f.DeleteRecords(t.Context(), offsetsOfT(5, 5, 5)); err == nil || !strings.Contains(err.Error(), "no partition 2") {

@@ -38,6 +38,9 @@ func (d *GroupDetail) PlanDeletion(topics map[string][]int32) (moves []Move, err
 	if d.IsShare() && len(d.Members) > 0 {
 		return nil, kerr.NonEmptyGroup
 	}
+	if hasUnnamedTopic(d.Positions) {
+		return nil, errUnnamedTopic
+	}
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
 		if d.Reads(topic) {
 			return nil, &TopicError{topic, kerr.GroupSubscribedToTopic}

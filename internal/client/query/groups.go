@@ -176,14 +176,17 @@ func (c *Client) DescribeGroups(ctx context.Context, names ...string) (out []*Gr
 	return out, c.findLags(ctx, out)
 }
 
-// AwaitGroups is like DescribeGroups, but retries while a coordinator is unavailable. A new Kafka cluster creates its
-// coordinators only when the first group is requested.
+// AwaitGroups is like DescribeGroups, but retries while a coordinator is unavailable, or a topic has no name. A new
+// Kafka cluster creates its coordinators only when the first group is requested.
 func (c *Client) AwaitGroups(ctx context.Context, names ...string) (out []*GroupDetail, err error) {
 	_ = Retry(ctx, func() error { // if the retries run out, GroupDetail.Err still holds the error
 		out, err = c.DescribeGroups(ctx, names...)
 		for _, d := range out {
 			if lacksCoordinator(d.Err) {
 				return d.Err
+			}
+			if hasUnnamedTopic(d.Positions) {
+				return kerr.UnknownTopicID
 			}
 		}
 		return nil

@@ -137,6 +137,9 @@ func (r *Reset) scope(positions []Position) map[string][]int32 {
 // PlanReset computes the moves of a reset, sorted by partition. positions must come from the group's GroupDetail. Only
 // ToCurrent can yield an offset outside the partition's range. An error on any partition fails the whole plan.
 func (c *Client) PlanReset(ctx context.Context, positions []Position, r Reset) ([]Move, error) {
+	if hasUnnamedTopic(positions) {
+		return nil, errUnnamedTopic
+	}
 	scope := r.scope(positions)
 	if len(scope) == 0 {
 		return nil, ErrNoOffsets
