@@ -135,12 +135,26 @@ func (h *simHistory) execute(command simCommand) commandResult {
 	// Until a sync, the simulated disk keeps the temporary files that the command has removed.
 	h.Report("sync the operator's disk", h.laptop.SyncFS("/"))
 	r := commandResult{code: code, stdout: stdout.String(), stderr: stderr.String(), abandoned: ctx.Err() != nil}
-	c.Note("ottla %s: exit code %d\n%s", strings.Join(command.args, " "), r.code, r.output())
+	c.Note("ottla %s: exit code %d\n%s", strings.Join(command.args, " "), r.code, r.loggedOutput())
 	if r.abandoned && command.abandonAfter == 0 {
 		h.Report("ottla "+strings.Join(command.args, " "),
 			ledger.RuleWayOut.Broken("the command has not ended after %v", limit))
 	}
 	return r
+}
+
+// loggedOutputBytesMax keeps a command that prints the records of a large topic from filling the log of its cluster.
+const loggedOutputBytesMax = 256 << 10
+
+// loggedOutput returns the output, without its middle if it is too long for the log.
+func (r commandResult) loggedOutput() string {
+	all := r.output()
+	omitted := len(all) - loggedOutputBytesMax
+	if omitted <= 0 {
+		return all
+	}
+	const half = loggedOutputBytesMax / 2
+	return fmt.Sprintf("%s\n[%d bytes are omitted]\n%s", all[:half], omitted, all[len(all)-half:])
 }
 
 // fate returns what the operator concludes from a command that changes something. A failure that does not call its
