@@ -186,7 +186,9 @@ var errUnnamedTopic = errors.New("the group has offsets in a topic whose name co
 
 // hasUnnamedTopic reports whether the lookup of a topic id has failed for positions, which must be sorted. Any
 // partition that seems to have no offset may then have one.
-func hasUnnamedTopic(positions []Position) bool { return len(positions) > 0 && positions[0].Topic == "" }
+func hasUnnamedTopic(positions []Position) bool {
+	return len(positions) > 0 && positions[0].Topic == ""
+}
 
 // setPositions sets Positions to found, which must be sorted, and the partitions that are assigned to members.
 func (d *GroupDetail) setPositions(found []Position) {
