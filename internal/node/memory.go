@@ -22,6 +22,8 @@ const (
 	// reserveBytesMin is the least that the runtime leaves of a supported limit. The program's code takes about 50 MiB
 	// of any limit, and the runtime exceeds its own in a burst.
 	reserveBytesMin = 128 << 20
+	// reserveShareMax is the most that this reserve takes of a limit below the supported ones.
+	reserveShareMax = 0.25
 	// runtimeBytesMin keeps a limit in the wrong unit from making the garbage collector run all the time.
 	runtimeBytesMin = 64 << 20
 	// scaleMin is the smallest part of their full size that buffers get.
@@ -90,7 +92,7 @@ type memoryLimit struct {
 
 // forRuntime returns the limit for Go's runtime if GOMEMLIMIT is not set.
 func (l memoryLimit) forRuntime() int64 {
-	reserve := min(reserveBytesMin, l.bytes/(memoryLimitMin/reserveBytesMin)) // less of a limit that is too small
+	reserve := min(reserveBytesMin, int64(float64(l.bytes)*reserveShareMax))
 	return max(min(l.available, l.bytes-reserve), runtimeBytesMin)
 }
 
