@@ -123,7 +123,7 @@ func (h *simHistory) retentionsOn(c *world.Cluster, topics []*ledger.Topic) map[
 	all := map[*ledger.Topic]time.Duration{}
 	for _, t := range topics {
 		s, err := describeTopicSetting(k, t, retentionKey)
-		h.Report("the retention of "+t.Name, err)
+		h.Report(retentionName(t), err)
 		if s.value != "" {
 			all[t] = retentionIn(s.value)
 		}

@@ -82,9 +82,7 @@ func (h *simHistory) setProtection(rng *rand.Rand, on bool) bool {
 		return false
 	}
 	if on {
-		for _, millis := range h.longerDefaults() {
-			h.enterRetention(p.Topic, h.Send(world.ToController()), millis) // The next audit finds the outcome.
-		}
+		h.enterLongerDefaults(p.Topic)
 	}
 	value := strconv.FormatBool(on)
 	h.setByCommand(rng, topicSettingOf(h.Ledger, p.Topic, protectedKey), value,

@@ -86,14 +86,21 @@ func (h *simHistory) auditDefaultRetention() {
 	h.Report("audit", err)
 }
 
-// staticRetention returns the default in the brokers' files.
-func staticRetention(c *world.Cluster) string {
-	for _, s := range slices.Backward(c.O.Settings) {
-		if value, found := strings.CutPrefix(s, defaultRetentionKey+"="); found {
-			return value
+// staticRetentions returns each default that the brokers' files have had, the oldest first.
+func staticRetentions(c *world.Cluster) []string {
+	all := []string{unlimited}
+	for _, s := range c.O.Settings {
+		if millis, found := strings.CutPrefix(s, defaultRetentionKey+"="); found {
+			all = append(all, millis)
 		}
 	}
-	return unlimited
+	return all
+}
+
+// staticRetention returns the default in the brokers' files.
+func staticRetention(c *world.Cluster) string {
+	all := staticRetentions(c)
+	return all[len(all)-1]
 }
 
 // setStaticRetention edits those files. No broker may be running.
@@ -129,14 +136,8 @@ func (h *simHistory) longerDefaults() []string {
 	if !h.plan.has("replacements") || !h.plan.has("settings") {
 		return nil
 	}
-	former := []string{unlimited}
-	for _, s := range h.C.O.Settings {
-		if millis, found := strings.CutPrefix(s, defaultRetentionKey+"="); found {
-			former = append(former, millis)
-		}
-	}
 	current := staticRetention(h.C)
-	longer := slices.DeleteFunc(former, func(millis string) bool {
+	longer := slices.DeleteFunc(staticRetentions(h.C), func(millis string) bool {
 		return !ledger.IsShorter(retentionIn(current), retentionIn(millis))
 	})
 	if len(longer) == 0 || !h.MayBe(h.defaultRetention(), "") {
@@ -146,13 +147,31 @@ func (h *simHistory) longerDefaults() []string {
 	return longer
 }
 
-// hasLongerDefault reports whether v is a retention, and a copy has one of longerDefaults for it.
-func (h *simHistory) hasLongerDefault(k *ledger.Client, v *ledger.Value) bool {
+// enterLongerDefaults enters that the topics may get one of longerDefaults. The next audit finds the outcome.
+func (h *simHistory) enterLongerDefaults(topics ...*ledger.Topic) {
+	for _, millis := range h.longerDefaults() {
+		for _, t := range topics {
+			h.enterRetention(t, h.Send(world.ToController()), millis)
+		}
+	}
+}
+
+// mayBeInherited reports whether the retention v may have had the value of a default, at the given time or later. The
+// ledger does not record whether a retention is the topic's own.
+func (h *simHistory) mayBeInherited(v *ledger.Value, since time.Time) bool {
+	defaults := append(staticRetentions(h.C), h.inheritedRetentions()...)
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	return slices.ContainsFunc(defaults, func(millis string) bool { return v.Judge(millis, since) == nil })
+}
+
+// hasLongerDefault reports whether v is an inherited retention, and a copy has one of longerDefaults for it.
+func (h *simHistory) hasLongerDefault(k *ledger.Client, v *ledger.Value, asOf time.Time) bool {
 	if v.Topic == nil || v.Name != retentionName(v.Topic) {
 		return false
 	}
 	longer := h.longerDefaults()
-	if len(longer) == 0 {
+	if len(longer) == 0 || !h.mayBeInherited(v, asOf) {
 		return false
 	}
 	got, err := v.Read(k)

@@ -251,7 +251,7 @@ func (h *simHistory) auditClaims(k *ledger.Client, claims standbyClaims) {
 			h.reportClaim("offsets", until, h.auditOffsetOfCopy(k, v, until, claims))
 		case v.Kind == "quota" && h.keptQuota(claims, v, until):
 			excuseKeptQuota.Use()
-		case h.hasLongerDefault(k, v):
+		case h.hasLongerDefault(k, v, until):
 			continue
 		default:
 			h.reportClaim(v.Name, until, h.AuditValueOfCopy(k, v, until))

@@ -177,11 +177,7 @@ func (h *simHistory) rewindToStandby(claims standbyClaims, told printedReport) {
 // serveFromStandby makes the standby the primary. The operator mostly starts a new one in the old region.
 func (h *simHistory) serveFromStandby(rng *rand.Rand) {
 	h.standby.site.CutSources(false)
-	for _, millis := range h.longerDefaults() {
-		for _, t := range h.topics {
-			h.enterRetention(t, h.Send(world.ToController()), millis) // The next audit finds the outcome.
-		}
-	}
+	h.enterLongerDefaults(h.topics...)
 	h.C = h.standby.site
 	h.standby = standbySite{}
 	h.rested = time.Now()
