@@ -16,6 +16,7 @@ import (
 	"ottla/internal/protocol/overview"
 	"ottla/internal/sim/ledger"
 	"ottla/internal/sim/world"
+	"ottla/internal/storage/layout"
 )
 
 // This file holds Ottla to its promise of erasure. The operator's steps are in removals.go.
@@ -36,6 +37,8 @@ type erasureState struct {
 	// A volume that has opened, as after a split or a handover, needs a round before it knows its time.
 	openings int
 	opened   time.Time
+	// owners has the shares of each broker. A split or a handover changes them before the volume opens.
+	owners string
 	// unreported is a broker that is cut off from the store, so that the reported time does not cover its disk.
 	unreported int32
 
@@ -136,11 +139,24 @@ func (h *simHistory) noteOutage() {
 	e.watched = now
 }
 
+// noteOwners counts a volume as opening from the moment at which its former owner no longer reports on it.
+func (h *simHistory) noteOwners(entries []member.Entry) {
+	shares := map[int32][]layout.Share{}
+	for _, e := range entries {
+		shares[e.ID] = e.Shares()
+	}
+	if owners := fmt.Sprint(shares); owners != h.erasure.owners {
+		h.erasure.owners = owners
+		h.erasure.opened = h.Now()
+	}
+}
+
 // reportedErasure returns what the status command would print or, for a single broker, what its console would show. No
 // time passes, so that the next fault still follows its step immediately.
 func (h *simHistory) reportedErasure() (*overview.Erasure, error) {
 	if !h.C.O.Single {
 		entries, err := member.Entries(h.t.Context(), h.C.Store.Clone())
+		h.noteOwners(entries)
 		return membership.ErasureOf(entries, nil), err
 	}
 	k := h.Client()
@@ -171,7 +187,7 @@ var excuseErasureOverdue = ledger.NewExcuse("erasure is overdue for one deadline
 	"The brokers retry by themselves: docs/runbooks/erasure-overdue.md#2-remove-it. The test sets the bound, which also starts when a volume opens. With a generous deadline and only mildFeatures, just an outage of all brokers counts.")
 
 var excuseErasureUnknown = ledger.NewExcuse("the time of erasure is unknown while a volume is not served",
-	"The test requires it one deadline after the last fault, or after a volume has opened: docs/operate/erase.md#4-confirm-that-the-bytes-are-gone.")
+	"The test requires it one deadline after the last fault, or after a volume has moved or opened: docs/operate/erase.md#4-confirm-that-the-bytes-are-gone.")
 
 // checkPromise fails if a record is stored although the reported time has passed its removal, or if a healthy primary
 // misses the deadline. It returns that time, or zero.
@@ -369,7 +385,7 @@ func (h *simHistory) erasureInStatus() (time.Time, error) {
 		if status.Erasure.Before != nil {
 			return *status.Erasure.Before, nil
 		}
-		h.noteOutage()
+		h.checkPromise() // It notes a volume that has started to move.
 		if time.Since(h.erasure.opened) > h.eraseLimit() || time.Since(start) > 10*ledger.GenerousDeadline {
 			return time.Time{}, errors.New(status.Erasure.Summary())
 		}
