@@ -34,7 +34,8 @@ func NewBudget() *Budget { return &Budget{} }
 func NewScaledBudget(scale memory.Scale) *Budget {
 	b := &Budget{scale: scale}
 	if scale.Reduced() {
-		b.uploads = semaphore.NewWeighted(scale.Of(2*packsMax*packBytes, 2*packBytes))
+		// One buffer of the pool is left for bundles, which must not wait for a checkpoint.
+		b.uploads = semaphore.NewWeighted(scale.Of(2*packsMax*pooledBytes, 3*pooledBytes) - pooledBytes)
 	}
 	return b
 }
@@ -55,11 +56,12 @@ func (b *Budget) each(full, floor int64) int64 {
 	return b.scale.Each(b.count.Load(), full, floor)
 }
 
-// reserveUpload waits until a pack with the given content size may be held in memory.
-func (b *Budget) reserveUpload(ctx context.Context, bytes int64) (release func(), err error) {
+// reserveUpload waits until the buffer for an object of the given size may be held in memory.
+func (b *Budget) reserveUpload(ctx context.Context, size int64) (release func(), err error) {
 	if b == nil || b.uploads == nil {
 		return func() {}, nil
 	}
+	bytes := objectBufferBytes(size)
 	if err := b.uploads.Acquire(ctx, bytes); err != nil {
 		return nil, err
 	}

@@ -32,12 +32,13 @@ func TestUploadsShareTheirMemory(t *testing.T) {
 		defer cancel()
 		var releases []func()
 		for range packsMax {
-			if release, err := b.reserveUpload(ctx, packBytes); err == nil {
+			// Half a pack takes a whole buffer.
+			if release, err := b.reserveUpload(ctx, packBytes/2); err == nil {
 				releases = append(releases, release)
 			}
 		}
-		if len(releases) != 3 {
-			t.Fatalf("%d packs are in memory, want 3", len(releases))
+		if len(releases) != 2 {
+			t.Fatalf("%d packs are in memory, want 2", len(releases))
 		}
 		releases[0]()
 		if _, err := b.reserveUpload(t.Context(), packBytes); err != nil {

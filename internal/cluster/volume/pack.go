@@ -98,7 +98,7 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 func (v *Volume) upload(packs []*pack, concurrency int) error {
 	return fanout.UntilError(len(packs), concurrency, func(i int) error {
 		p := packs[i]
-		release, err := v.options.Budget.reserveUpload(v.ctx, p.bytes)
+		release, err := v.options.Budget.reserveUpload(v.ctx, p.stored)
 		if err != nil {
 			return err
 		}
