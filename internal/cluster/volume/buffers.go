@@ -3,8 +3,8 @@ package volume
 import "sync"
 
 // The bundles and packs of a bulk load have almost the same size, so they share buffers. pooledBytes leaves space for a
-// header or the checksums. An object below pooledBytesMin gets a buffer of its size, or it would hold more than twice the
-// memory that it needs.
+// header or the checksums. An object below pooledBytesMin gets a buffer of its size, or it would hold more than twice
+// the memory that it needs.
 const (
 	pooledBytes    = packBytes + 64<<10
 	pooledBytesMin = packBytes / 2

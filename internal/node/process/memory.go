@@ -1,16 +1,25 @@
 package process
 
 import (
+	"context"
 	"math"
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
 	"time"
+
+	"ottla/internal/base/timing"
 )
 
-// returnMemoryDelay is the time after startup at which its garbage is returned to the system.
-const returnMemoryDelay = 3 * time.Second
+const (
+	// returnMemoryDelay is the time after startup at which its garbage is returned to the system.
+	returnMemoryDelay = 3 * time.Second
+	// mappingWaitMax is how long a new mapping waits for the heap to shrink. The buffers of a loaded broker are all
+	// full for only a few seconds at a time, and a heap that stays large must not block a request for ever.
+	mappingWaitMax      = 5 * time.Second
+	mappingPollInterval = 100 * time.Millisecond
+)
 
 // ReturnMemory is called after startup. A moment later it returns the memory that only the startup needed to the
 // system, unless the timer is stopped before.
@@ -45,18 +54,39 @@ func LimitMemory(bytes int64) *MemoryLimit {
 }
 
 // Mapped records that the memory outside of the runtime has changed by delta bytes. The runtime keeps at least half of
-// the limit.
+// the limit. For a new mapping, Mapped waits up to mappingWaitMax until it fits beside the runtime's memory.
 func (l *MemoryLimit) Mapped(delta int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.mapped += delta
-	limit := max(l.bytes-l.mapped, l.bytes/2)
-	debug.SetMemoryLimit(limit)
-	// The runtime shrinks only as it allocates, which may be after the caller has filled its mapping.
-	if delta > 0 && runtimeBytes()-limit > l.bytes/32 {
+	l.adjustRuntime(delta)
+	if delta <= 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), mappingWaitMax)
+	defer cancel()
+	for l.runtimeExceeds(l.runtimePart(delta)) {
+		if !timing.Sleep(ctx, mappingPollInterval) {
+			return
+		}
 		debug.FreeOSMemory()
 	}
 }
+
+func (l *MemoryLimit) adjustRuntime(delta int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mapped += delta
+	limit := l.runtimePart(l.mapped)
+	debug.SetMemoryLimit(limit)
+	// The runtime shrinks only as it allocates, which may be after the caller has filled its mapping.
+	if delta > 0 && l.runtimeExceeds(limit) {
+		debug.FreeOSMemory()
+	}
+}
+
+// runtimePart returns what mappings of the given size leave to the runtime.
+func (l *MemoryLimit) runtimePart(mapped int64) int64 { return max(l.bytes-mapped, l.bytes/2) }
+
+// runtimeExceeds reports whether the runtime is clearly above a limit. Under load it is always near it.
+func (l *MemoryLimit) runtimeExceeds(limit int64) bool { return runtimeBytes()-limit > l.bytes/32 }
 
 // runtimeBytes returns the memory that counts against the runtime's limit.
 func runtimeBytes() int64 {

@@ -1,6 +1,12 @@
 package process
 
-import "testing"
+import (
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"testing/synctest"
+	"time"
+)
 
 func TestLimitMemory(t *testing.T) {
 	const limit = 1 << 40
@@ -18,5 +24,39 @@ func TestLimitMemory(t *testing.T) {
 	}
 	if l.Restore(); GoMemoryLimit() != before {
 		t.Errorf("the limit is %d, and was %d", GoMemoryLimit(), before)
+	}
+}
+
+func TestMappingWaitsForTheHeap(t *testing.T) {
+	const heapBytes = 64 << 20
+	for _, c := range []struct {
+		name          string
+		mapping       int64
+		heapFor, want time.Duration
+	}{
+		{"small mapping", 1 << 20, time.Minute, 0},
+		{"heap shrinks", heapBytes, time.Second - time.Millisecond, time.Second},
+		{"heap stays", heapBytes, time.Minute, mappingWaitMax},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Setenv("GOMEMLIMIT", "")
+			debug.FreeOSMemory()
+			l := LimitMemory(runtimeBytes() + heapBytes*3/2)
+			defer l.Restore()
+			synctest.Test(t, func(t *testing.T) {
+				go func() {
+					heap := make([]byte, heapBytes)
+					<-time.After(c.heapFor)
+					runtime.KeepAlive(heap)
+				}()
+				synctest.Wait()
+				start := time.Now()
+				l.Mapped(c.mapping)
+				if waited := time.Since(start); waited != c.want {
+					t.Errorf("the mapping waited for %v, want %v", waited, c.want)
+				}
+				<-time.After(c.heapFor)
+			})
+		})
 	}
 }

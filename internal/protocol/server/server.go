@@ -81,7 +81,7 @@ type Options struct {
 	LoginFrameBytesMax  int32 // before a login: sasl.server.max.receive.size
 
 	// Mapped, if set, is called with the size of a large frame before it is read into memory outside of Go's heap, and
-	// with the negated size afterwards.
+	// with the negated size afterwards. The first call may block for a few seconds.
 	Mapped func(delta int64)
 
 	// OnCertificate, if set, is called when a client certificate has given a session its principal, and with an error
