@@ -217,6 +217,7 @@ func (l *Ledger) observePresent(r *Record, offset int64, now time.Time) {
 	switch {
 	case r.Txn.Excused: // The loss may have torn the transaction, so the record no longer depends on it.
 		r.Txn = nil
+		r.leftTxn = true
 		r.Stored = now
 	case r.Txn.Fate == FateUnknown:
 		l.decideLocked(r.Txn, FateCommitted)

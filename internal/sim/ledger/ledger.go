@@ -242,6 +242,8 @@ type Record struct {
 	seen       time.Time // when an audit at rest last read it, unless the topic has returned to a copy since
 	revived    time.Time // when an audit at rest first read it after a restore had undone its removal
 	lost       time.Time // equals Gone if only a reported loss or a restore explains its absence
+	// leftTxn is set when Txn is cleared after a loss. A copy from before the marker still hides the record.
+	leftTxn bool
 	// absences are the times in which the log continued without the record, until a restore brought it back.
 	absences []absence
 }

@@ -40,7 +40,8 @@ func (r *Record) provesSurvivalOf(earlier *Record) bool {
 			return x.MayCover(earlier) && x.Sent.Before(r.acked)
 		})
 	// The marker of a transaction may be in the lost end, unless the same producer has committed a later record.
-	marked := earlier.Txn == nil || earlier.producer == r.producer
+	transactional := earlier.Txn != nil || earlier.leftTxn
+	marked := !transactional || earlier.producer == r.producer
 	return sameLog && marked && r.Offset > earlier.Offset
 }
 

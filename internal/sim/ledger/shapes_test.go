@@ -91,6 +91,20 @@ var shapeJudgements = []judgement{
 		j.loses(a.Created)
 		return j.Compare(j.p, j.reads(other), false), j.rests(b, other) // The marker may have followed the other.
 	}},
+	{"hole in a transaction that a loss has covered", RuleVanishes, "has left a hole",
+		func(j *judgedLedger) (error, error) {
+			txn := j.openTransaction("id", time.Minute)
+			a, b := j.stored(txn), j.stored(txn)
+			other := j.Add(j.p, 2, nil)
+			j.Acknowledge(other, j.end)
+			j.end++
+			backup := j.Now()
+			j.Decide(txn, FateCommitted)
+			j.loses(backup)
+			accepted := j.rests(a, b, other)
+			j.Rewind(nil, backup) // The backup lacks the marker.
+			return errors.Join(accepted, j.Compare(j.p, j.reads(other), false)), j.rests(b, other)
+		}},
 	{"hole before the failure", RuleVanishes, "has left a hole", func(j *judgedLedger) (error, error) {
 		a, b, failed := j.stored(nil), j.stored(nil), j.Now()
 		continued := j.stored(nil)
