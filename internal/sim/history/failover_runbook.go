@@ -1,6 +1,7 @@
 package history
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/node/clustertool"
 	"ottla/internal/sim/ledger"
 	"ottla/internal/sim/world"
 	"ottla/internal/storage/catalog"
@@ -227,7 +229,8 @@ func (h *simHistory) stopBrokers() {
 
 // supplyRows follows "Rows are missing".
 func (h *simHistory) supplyRows(f *failover) trouble {
-	if f.returns && f.former != nil && f.successor == asynchronousStandby && !f.continued {
+	mayReturn := f.returns && f.former != nil && f.successor == asynchronousStandby && !f.continued
+	if mayReturn && !h.hasIdleTailOnSuccessor(f) {
 		h.say("the operator lets the URL lead to the former primary again")
 		h.C.O.Database.Restore(f.former.Mem)
 		return h.awaitVolumes(false)
@@ -243,6 +246,24 @@ func (h *simHistory) supplyRows(f *failover) trouble {
 		h.acceptLoss(f, urls[0])
 	}
 	return h.awaitVolumes(true)
+}
+
+// hasIdleTailOnSuccessor reports whether a volume without an owner has opened a tail on the promoted standby, and has
+// no rows in it. A broker that starts does not close such a tail, because it looks like that of an idle owner. The
+// former primary then does not fit that volume, so the operator needs the runbook's steps with both servers.
+func (h *simHistory) hasIdleTailOnSuccessor(f *failover) bool {
+	status, err := h.clusterStatus()
+	h.Report("cluster status", err)
+	ctx := h.t.Context()
+	store := h.C.Store.Clone()
+	return slices.ContainsFunc(status.Volumes, func(v clustertool.VolumeStatus) bool {
+		_, promoted, err := volume.ReadTail(ctx, store, h.C.O.Database.Clone(), v.Number)
+		if v.Owner != nil || err != nil {
+			return false
+		}
+		_, former, err := volume.ReadTail(ctx, store, f.former.Clone(), v.Number)
+		return errors.Is(err, volume.ErrRowsLost) && former != nil && former.Last == promoted.Last
+	})
 }
 
 // saveRows runs move-log for each server. It reports whether the store is complete, and no repair was asked for.
