@@ -139,13 +139,15 @@ func (w *world) swap(at txn.Partition, p *partition.Partition) {
 	w.parts[at] = p
 }
 
+// add creates a partition, or replaces it. The coordinator may be running.
 func (w *world) add(topic string, index int32, num uint64) {
-	w.parts[txn.Partition{Topic: topic, Index: index}] = partition.New(partition.Options{
+	p := partition.New(partition.Options{
 		Topic: topic, Index: index, Num: num, Logs: w.logs, Producers: w.pids, Unclean: true, LeaderEpoch: w.epoch, Metrics: w.m.Partitions,
 		Settings: &partition.Settings{Log: seglog.DefaultConfig(), Rules: batch.Rules{
 			MaxBytes: 1 << 20, TimestampBeforeMax: -1, TimestampAfterMax: -1, CompressionType: "producer", DecompressedBytesMax: 1 << 20,
 		}},
 	})
+	w.swap(txn.Partition{Topic: topic, Index: index}, p)
 }
 
 func (w *world) close() error {
