@@ -38,19 +38,29 @@ async function produce(topic, from, to) {
   }
 }
 
+function printCommits(offsets) {
+  for (const o of offsets) if (o.offset >= 0) c.committed(o.partition, o.offset)
+}
+
 async function group(topic, groupId, n) {
   const stop = c.signalled()
   const config = { 'group.id': groupId, offset_commit_cb: true }
   if (c.groupProtocol) config['group.protocol'] = c.groupProtocol
   const from = consumer(rdkafka, config)
+  // The client also commits the records of a batch that it is still collecting. So a commit is printed after the batch;
+  // otherwise those records would seem to arrive again after their commit.
+  const acknowledged = []
   from.on('offset.commit', (err, offsets) => {
     if (err) c.note('commit:', err.message)
-    else for (const o of offsets) if (o.offset >= 0) c.committed(o.partition, o.offset)
+    else acknowledged.push(...offsets)
   })
   await call(from, 'connect', {})
   from.subscribe([topic])
   let seen = 0
-  while (seen < n && !stop.set) seen += await take(from)
+  while (seen < n && !stop.set) {
+    seen += await take(from)
+    printCommits(acknowledged.splice(0))
+  }
   const done = await c.finalCommit(async () => {
     try {
       from.commitSync(null)
@@ -59,11 +69,10 @@ async function group(topic, groupId, n) {
       await take(from)
       throw err
     }
-    for (const o of await call(from, 'committed', from.assignments(), 10_000)) {
-      if (o.offset >= 0) c.committed(o.partition, o.offset)
-    }
+    printCommits(await call(from, 'committed', from.assignments(), 10_000))
   })
   await call(from, 'disconnect')
+  printCommits(acknowledged)
   return done ? 0 : 1
 }
 
