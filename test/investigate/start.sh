@@ -64,6 +64,7 @@ segments() {
   shown R1-segments effect >/dev/null
   recovering "$d"
   check "the printed command sets segment.ms" paste "$(shown R1-segments command)"
+  sleep 60 # A scan takes a partition for idle after a minute without a write, and a fast machine is here sooner.
   scan partly
   check "the scan still warns of the partition that has had no write since" judge "$work/partly.json" \
     'v["restart_risk"]["version_affected"]' "v['restart_risk']['partition'] == '$topic-1'"
