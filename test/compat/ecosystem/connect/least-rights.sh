@@ -7,7 +7,9 @@ source "$eco/connect.sh"
 file_connector_jars
 client="Kafka Connect, least rights"
 group=connect-cluster topics=(connect-configs connect-offsets connect-status) topic=orders
+# A killed worker delays the sink's group for its session timeout.
 worker_more="exactly.once.source.support=enabled
+consumer.session.timeout.ms=10000
 plugin.discovery=service_load
 $(login connect | sed 'p; s/^/producer./p; s/^producer/consumer/p; s/^consumer/admin/')"
 in=$work/in.txt out=$work/out.txt
@@ -28,6 +30,8 @@ up() {
 written() { records "$topic" read_committed '%s\n' | each_once "$(wc -l <"$in")"; }
 copied() { complete "$(wc -l <"$in")" <"$out"; }
 arrived() { await 90 written >"$work/wrong" && await 90 copied >"$work/wrong" || { tail -1 "$work/wrong"; failure; return 1; }; }
+# The sink counts as running before it has partitions. Until then it fetches nothing, so nothing could be denied.
+resumed() { up && more 10 && arrived; }
 
 topic_tool --create --topic "$topic" --partitions 3 --replication-factor 1 >"$work/topic.log" 2>&1 || { cat "$work/topic.log"; exit 1; }
 mapfile -t commands < <(page "Kafka Connect")
@@ -41,7 +45,7 @@ for command in "${commands[@]:1}"; do
   verdict "$client" $kafka_version "is refused without $(right "$command")" denied_without "$command" "$work/worker1.log" more
   kill9 worker1 # the error may have stopped parts of the worker
   worker 1
-  need "$client" $kafka_version "runs again with $(right "$command")" up
+  need "$client" $kafka_version "runs again with $(right "$command")" resumed
 done
 more 500
 verdict "$client" $kafka_version "at the end each line is there once, and has reached the sink" arrived
