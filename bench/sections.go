@@ -119,7 +119,7 @@ func (b *bench) firstSections() []section {
 				Name:    firstSection,
 				Title:   "Common loads",
 				Metrics: []results.Metric{throughput, ackMedian, ackP99, rate, syncTime, memory, cpuGigabyte, cpuEach},
-				About:   "A transaction (franz-go) has one record of 1 KiB. A single-use producer of `ottla storm` gets an id, and writes one record of 100 bytes. Ottla's rate of transactions depends on the disk's time for a sync, which varies on a virtual machine; with its data in memory, the rate is twice as high. Kafka does not sync.",
+				About:   "A transaction (franz-go) has one record of 1 KiB. A single-use producer of `ottla storm` gets an id, and writes one record of 100 bytes. Ottla's rate of transactions depends on the disk's time for a sync, which varies on a virtual machine. Kafka does not sync.",
 			},
 			brokers: withLimit,
 			rows: []row{
