@@ -24,8 +24,8 @@ const (
 	memoryDir = "/dev/shm"
 	// joinAtOnce only shortens the time before a measurement.
 	joinAtOnce = "group.initial.rebalance.delay.ms=0"
-	// deleteSoon frees the disk of a row's three replicas before the next row fills it. The default is a minute.
-	deleteSoon = "log.segment.delete.delay.ms=100"
+	// deleteAtOnce frees the disk of a row's three replicas before the next row fills it. The default is a minute.
+	deleteAtOnce = "log.segment.delete.delay.ms=100"
 )
 
 // replicated restores Kafka's defaults, which the harness lowers for a single broker.
@@ -178,7 +178,7 @@ func (s *system) startKafka(ctx context.Context, jvm []string, settings ...strin
 			ID:         id,
 			Dir:        filepath.Join(s.dir, fmt.Sprint("kafka", id)),
 			Controller: controller,
-			Settings:   slices.Concat(replicated, []string{joinAtOnce, deleteSoon}, settings),
+			Settings:   slices.Concat(replicated, []string{joinAtOnce, deleteAtOnce}, settings),
 			JVM:        jvm,
 		}
 		if s.delay > 0 {
