@@ -137,6 +137,9 @@ func (t *trial) java(args ...string) []string {
 
 // compareLags compares the series with Kafka's tools, and both with the known lags.
 func (t *trial) compareLags() {
+	// A broker that has returned gets a volume back. Its partitions have no leader for a moment, and Kafka's tool then
+	// prints no lag for them.
+	t.awaitSpread()
 	for _, want := range lags {
 		labels := fmt.Sprintf("{group=%q, topic=%q}", want.group, want.topic)
 		t.awaitValue("ottla_group_lag_offsets"+labels, want.series)

@@ -89,11 +89,16 @@ func (t *trial) startBrokers(n int) {
 		_, err := t.cluster.AddWith(t.Ctx, o)
 		t.Must(err)
 	}
-	if n > 1 {
-		t.Must(harness.AwaitSpread(t.Ctx, t.cluster.Brokers, n))
-	}
+	t.awaitSpread()
 	t.client = t.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	t.admin = kadm.NewClient(t.client)
+}
+
+// awaitSpread waits until each broker of a cluster serves one volume.
+func (t *trial) awaitSpread() {
+	if n := len(t.cluster.Brokers); n > 1 {
+		t.Must(harness.AwaitSpread(t.Ctx, t.cluster.Brokers, n))
+	}
 }
 
 // killBrokerOf kills the broker that exports the series of a group, and starts it again. In a cluster, another broker
