@@ -70,7 +70,7 @@ func (q *Queue) checkLetters(partition int32, letters []deadLetter, copies bool)
 			exhausted := strings.HasSuffix(letter.headers, " 10 Offset delivery count exceeded the threshold. ")
 			explained = explained || (exhausted && q.isOf(letter, partition, r, r.Offset))
 			for _, a := range q.Acks[r] {
-				inTime := !letter.written.Before(a.Sent.Truncate(time.Millisecond))
+				inTime := letter.written.UnixMilli() >= a.sentMillis
 				if a.Ack == share.Reject && a.MayTakeEffect() && inTime && q.isOf(letter, partition, r, a.offset) {
 					explained = true
 					found = append(found, a)

@@ -52,6 +52,8 @@ type Delivery struct {
 type JobAck struct {
 	*Change
 	Delivery
+	// sentMillis is Sent by the brokers' clock. Ledger.Now runs ahead of that, and may be in the next millisecond.
+	sentMillis    int64
 	letterSeen    time.Time // when an audit first found its dead letter
 	letterExcused bool      // a reported loss covers its dead letter
 }
@@ -296,7 +298,8 @@ func (q *Queue) acknowledge(partition int32, all []Delivery) *Change {
 	change := q.l.sendLocked(world.ToLeader(q.Topic.Name, partition))
 	for _, d := range all {
 		if d.Record != nil {
-			q.Acks[d.Record] = append(q.Acks[d.Record], &JobAck{Change: change, Delivery: d})
+			a := &JobAck{Change: change, Delivery: d, sentMillis: time.Now().UnixMilli()}
+			q.Acks[d.Record] = append(q.Acks[d.Record], a)
 			continue
 		}
 		for _, m := range q.markers {

@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"errors"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -49,6 +50,19 @@ func (j *judgedLedger) rejectedLate(group string, inTime int8) error {
 }
 
 var queueJudgements = []judgement{
+	{"letter before its rejection", RuleReturns, "no rejection explains", func(j *judgedLedger) (error, error) {
+		q := j.AddQueue("g", j.p.Topic)
+		q.UseLetters(&Topic{Name: "letters", Partitions: 1}, true)
+		world.Elapse(time.Millisecond - time.Nanosecond) // The next calls take the ledger into another millisecond.
+		err := j.acknowledged(q, share.Reject, 1, nil)
+		check := func(millis int64) error {
+			letter := deadLetter{headers: "t 0 0 g ", written: time.UnixMilli(millis)}
+			_, err := q.checkLetters(0, []deadLetter{letter}, false)
+			return err
+		}
+		now := time.Now().UnixMilli()
+		return errors.Join(err, check(now)), check(now - 1)
+	}},
 	{"skipped after a refused acknowledgement", RuleRefusal, "has skipped", func(j *judgedLedger) (error, error) {
 		q := j.AddQueue("g", j.p.Topic)
 		accepted := errors.Join(j.acknowledged(q, share.Accept, 1, kerr.RequestTimedOut),
