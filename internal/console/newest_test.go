@@ -28,8 +28,9 @@ func TestNewestRecords(t *testing.T) {
 	s.get(s.attribute("/topic?name=t", `data-load="([^"]*)"`), "value-19", "value-15", "not value-14", "not Only")
 }
 
+// The test is not parallel: under the race detector, these batches are slow to read, and the page must not reach its
+// timeout.
 func TestNewestRecordsOfLargeBatches(t *testing.T) {
-	t.Parallel()
 	s := newSite(t)
 	for topic, codec := range map[string]kgo.CompressionCodec{"plain": kgo.NoCompression(), "zstd": kgo.ZstdCompression()} {
 		s.client = s.connect(s.node.Addr(), kgo.ProducerBatchCompression(codec))

@@ -14,6 +14,8 @@ import (
 
 func TestPagesLoadNoPartitions(t *testing.T) {
 	s := newSite(t, "offsets.topic.num.partitions=1")
+	// A round of erasure loads all partitions. The first comes seconds after the start, and the next hours later.
+	s.await("/metrics", `ottla_erasure_before_timestamp_seconds [1-9]`)
 	s.topic("t", 600, &kgo.Record{Partition: 599}, &kgo.Record{Partition: 599}, &kgo.Record{Partition: 0})
 	s.commit("g", "t", 0)
 	loaded := func() string {
