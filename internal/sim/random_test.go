@@ -82,13 +82,18 @@ func (r *walk) producer() int64 {
 	return r.pids[r.rng.IntN(len(r.pids))]
 }
 
+// idReach is how far below the next id an id surely counts as young, as in pidstore.IDs.RecentlyIssued. Each start
+// skips up to 2^32 ids, and a walk makes dozens of starts before the broker's age allows another issue mark.
+const idReach = 1 << 36
+
 // sends sends a batch unless the model cannot know the answer: whether an unknown id
 // counts as young depends on when its block was reserved.
 func (r *walk) sends(topic string, pid int64, epoch int16, base, records int64) {
 	r.t.Helper()
 	base = ((base % seqMod) + seqMod) % seqMod
 	at := slices.Index(r.pids, pid)
-	if len(r.models[topic].batches[pid]) == 0 && base != 0 && at >= 0 && (r.aged || at < r.born[topic]) {
+	mayBeOld := r.aged || at < r.born[topic] || r.b.pids.HighestID()-pid >= idReach
+	if len(r.models[topic].batches[pid]) == 0 && base != 0 && at >= 0 && mayBeOld {
 		return
 	}
 	r.note("%s: producer %d epoch %d sequence %d, %d records", topic, pid, epoch, base, records)
