@@ -120,7 +120,8 @@ type Catalog struct {
 		changed   map[string]struct{} // names of topics that are others than in sorted, or not in one of both
 		deletions deletions
 		shared    map[string]*partition.Settings // by overrides; emptied when broker configuration changes
-		removals  []removal                      // the defaults of other brokers; see SetPeers
+		peers     []Peer                         // the other brokers; see SetPeers
+		removals  []removal                      // their defaults at that call, where they differ from this broker's
 		logs      *seglog.Store                  // nil before Attach
 		producers *pidstore.Store
 		unclean   bool

@@ -57,10 +57,11 @@ func (r removal) equal(other removal) bool {
 
 // SetPeers restricts retention and compaction to the records that the settings of all given brokers would remove too.
 // Call it before each pass, because it does not follow later changes to their settings. It is cheap unless the
-// restriction changes.
+// restriction changes. The caller must not change peers afterwards.
 func (c *Catalog) SetPeers(peers []Peer) {
 	c.live.Lock()
 	defer c.live.Unlock()
+	c.live.peers = peers
 	own := removal{values: map[string]string{}}
 	for _, name := range removalKeys {
 		own.values[name], _ = c.inherited(configkey.Topic.Find(name))

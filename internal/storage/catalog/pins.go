@@ -59,17 +59,21 @@ func (c *Catalog) pinned(overrides map[string]string) map[string]string {
 
 // safestDefault returns the value of a new pin. If the brokers' defaults differ, a topic keeps what any of them would
 // keep, and the pin preserves that.
+//
+// It does not use the values that SetPeers has worked out, because the settings of the cluster may have changed since.
+// A broker that starts even calls SetPeers before it has received them.
 func (c *Catalog) safestDefault(key string) string {
 	c.live.RLock()
-	peers := c.live.removals
+	peers := c.live.peers
 	c.live.RUnlock()
 	k := configkey.Topic.Find(key)
 	value, _ := c.inherited(k) // The source of the value does not matter.
-	for _, p := range peers {
-		text, compared := p.values[key]
-		peerValue, err := parseTopicValue(k, key, text)
-		if compared && err == nil {
-			value = configkey.Safer(key, peerValue, value)
+	if slices.Contains(removalKeys, key) {
+		for _, p := range peers {
+			peerValue, err := parseTopicValue(k, key, c.inheritedBy(p, k))
+			if err == nil {
+				value = configkey.Safer(key, peerValue, value)
+			}
 		}
 	}
 	value, _ = k.Type.Parse(strings.TrimSpace(value))
