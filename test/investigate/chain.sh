@@ -219,6 +219,16 @@ chain_kafka() { # VERSION
   check "long-lived producers get no error" unharmed
 }
 
+# rollout scans with the default interval, within which a rolling restart ends. The second reading then lacks the first
+# batches of the new pods. The old pods run for a while before, or they would really be short-lived producers.
+rollout() {
+  local address ending client="Apache Kafka 4.4.0" version=4.4.0
+  kafka_start 4.4.0 "$work/broker" $heap
+  healthy_load -rollout-after 20s -rollout-every 300ms
+  check "a rolling restart that ends during the scan is healthy" look healthy 0 --interval 20s
+  ended healthy
+}
+
 chain_ottla() {
   local d=$work/broker address began_at ending
   client=Ottla version=$("$ottla" version | head -1 | sed 's/^ottla *//')

@@ -6,6 +6,7 @@
 #   weeks             truth and verdict on three versions with four weeks of backdated segments (weeks/main.go)
 #   VERSION of Kafka  a healthy load, a storm beside it, the remedy of that version, its remains
 #   ottla             the same storm against Ottla
+#   rollout           a rolling restart that ends during a scan
 #   slow              a leak that began days ago and is slow
 #   who               which application it is
 #   suites            ottla gate on leaking and healthy test suites in Java, Python and Go
@@ -21,7 +22,7 @@
 #   segments          the printed segment.ms lets a broker with a running leak start after kill -9
 #   spare             a scan does not harm a broker at 95 % of its heap
 #   page              the HTML report in a browser
-# --quick runs trial, weeks, who, the oldest and the newest version, ottla, replay, start-4.4.0 and story-4.4.0.
+# --quick runs trial, weeks, who, the oldest and the newest version, ottla, rollout, replay, start-4.4.0 and story-4.4.0.
 # The jars come from Maven Central. Results go to $RESULTS, one JSON object a line, as those of test/compat.
 # LANES (2) chains run side by side; KEEP keeps what they leave.
 set -euo pipefail
@@ -48,8 +49,8 @@ ottla=$(realpath "${1:?usage: run.sh [--quick] PATH/TO/ottla [STEP...]}")
 shift
 steps=("$@")
 if [ $# = 0 ]; then
-  steps=(trial weeks who 4.4.0 2.3.1 ottla replay start-4.4.0 story-4.4.0)
-  [ -n "$quick" ] || steps=(trial weeks who 4.4.0 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow suites line libraries diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.4.0} crash-{3.3.2,4.4.0} replay start-{2.6.3,3.9.1,4.4.0} story-{2.6.3,4.4.0} segments spare page)
+  steps=(trial weeks who 4.4.0 2.3.1 ottla rollout replay start-4.4.0 story-4.4.0)
+  [ -n "$quick" ] || steps=(trial weeks who 4.4.0 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla rollout slow suites line libraries diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.4.0} crash-{3.3.2,4.4.0} replay start-{2.6.3,3.9.1,4.4.0} story-{2.6.3,4.4.0} segments spare page)
 fi
 lanes=${LANES:-2}
 all=$(mktemp -d "${TMPDIR:-/tmp}/investigate.XXXXXX")
@@ -114,6 +115,7 @@ step() (
     weeks) table weeks "Apache Kafka 2.3.1, 2.6.3 and 4.4.0" "" \
       "a leak in office hours is found in a pause, in a burst, and after death" -keep "$work/run" ;;
     ottla) chain_ottla ;;
+    rollout) rollout ;;
     slow) slow ;;
     who) who ;;
     suites) suites ;;
@@ -151,7 +153,7 @@ whole() {
 go build -o "$all/bin/" "$root"/test/investigate/{backlog,gate,healthy,replicas,trial,weeks}
 for name in "${steps[@]}"; do
   case $name in
-    trial | slow | who | suites | line | diseases | secured | replay | segments | spare) "$harness" classpath 4.4.0 >/dev/null || true ;; # its step fails
+    trial | rollout | slow | who | suites | line | diseases | secured | replay | segments | spare) "$harness" classpath 4.4.0 >/dev/null || true ;; # its step fails
     [0-9]* | remedies-* | crash-* | start-* | story-*) "$harness" classpath "${name##*-}" >/dev/null || true ;;
     ottla | page | weeks | libraries) ;;
     *) echo "there is no step $name" >&2; exit 64 ;;

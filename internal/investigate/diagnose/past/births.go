@@ -58,9 +58,10 @@ type CounterBirths struct {
 	PerSecond, Error float64       // the rate, and its error in both directions
 	Model            evidence.IDModel
 
-	probed bool  // a probe received an id
-	most   int64 // the highest of those ids
-	How    string
+	probed   bool    // a probe received an id
+	most     int64   // the highest of those ids
+	firstIDs []int64 // of each broker's first probe; not empty if Known
+	How      string
 }
 
 // Ever returns about how many producers the cluster has ever created, if the ids show that.
@@ -106,6 +107,7 @@ func BirthsByCounter(s *evidence.Scan) CounterBirths {
 	if b.Restarted, probes = from > 0, probes[from:]; len(probes) < 2 {
 		return b
 	}
+	b.firstIDs = firstIDsOf(probes)
 	failed := failedSince(s, probes[0].At)
 	if b.Model == evidence.IDsGlobal {
 		b.ascending("shared id counter", probes, float64(len(failed)))
@@ -318,7 +320,8 @@ func (f *Facts) CounterClears() bool {
 
 // birthsAccounted returns the producer ids a second that the sampled topics, and transactional ids without a topic, use.
 func (f *Facts) birthsAccounted() float64 {
-	births := f.BirthsSeen()
+	// The rates of the topics already include some ids of a rollout, so a sum would count those twice.
+	births := max(f.BirthsSeen(), f.rolloutIDs()/max(f.Counter.Span, time.Second).Seconds())
 	if l := f.Leftover(evidence.TransactionalIDs); l.Unattributed {
 		births += max(l.PerSecond, f.TalliedRate(l.Kind))
 	}

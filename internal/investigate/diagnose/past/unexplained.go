@@ -129,13 +129,25 @@ func (f *Facts) accountedIDs(since time.Time) float64 {
 }
 
 // recentIDs returns the most producer ids that the cluster can have handed out within a long weekend, except to
-// backdated topics. Any id that was in use before shows how far the counter had come.
-func (f *Facts) recentIDs() (ids float64) {
+// backdated topics.
+func (f *Facts) recentIDs() float64 {
+	ids := f.mostIDsSince(f.Scan.Ended.Add(-FirstPauseMax))
+	for _, t := range f.Topics {
+		if t.backdated() > FirstPauseMax { // Its records do not show its past, so its current rate has to.
+			ids -= t.Births * FirstPauseMax.Seconds()
+		}
+	}
+	return max(ids, 0)
+}
+
+// mostIDsSince returns the most producer ids that the cluster can have handed out since a time. Any id that was in use
+// before shows how far the counter had come. The result is infinite without a counter.
+func (f *Facts) mostIDsSince(since time.Time) float64 {
 	ever, known := f.Counter.Ever()
 	if !known {
 		return math.Inf(1)
 	}
-	before := f.Scan.Ended.Add(-FirstPauseMax).UnixMilli()
+	before := since.UnixMilli()
 	reached := int64(0)
 	for i := range f.Scan.Histories {
 		for _, x := range f.Scan.Histories[i].Samples {
@@ -149,11 +161,5 @@ func (f *Facts) recentIDs() (ids float64) {
 			}
 		}
 	}
-	ids = float64(ever - reached)
-	for _, t := range f.Topics {
-		if t.backdated() > FirstPauseMax { // Its records do not show its past, so its current rate has to.
-			ids -= t.Births * FirstPauseMax.Seconds()
-		}
-	}
-	return max(ids, 0)
+	return float64(ever - reached)
 }
