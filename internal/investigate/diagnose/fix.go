@@ -234,7 +234,8 @@ func (r *reading) activity(was *past.Topic, prev *reading) past.Activity {
 		(t.Leak != past.NoLeak || t.Watched.Seen >= past.NewbornFew && !t.LivesOn()) {
 		return Running
 	}
-	if was.Transactional && !past.Conclusive(r.Leftover(evidence.TransactionalIDs).RateBasis) && (!r.Counter.Known || r.Unexplained.Now) {
+	mayHideIDs := !r.Counter.Known || r.Unexplained.Now || r.Unexplained.Rollout
+	if was.Transactional && !past.Conclusive(r.Leftover(evidence.TransactionalIDs).RateBasis) && mayHideIDs {
 		return Unmeasured // New transactional ids need no record in the topic.
 	}
 	newest, older := r.windows(t, prev)
@@ -467,6 +468,8 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 		return fix.say(3, stopped+", but topics that were not read may leak")
 	case last.Gaps.Has(judge.IDsNow):
 		return fix.say(1, stopped+", but the cluster still hands out "+phrase.RateInWords(last.Counter.PerSecond, "new producer ids"))
+	case last.Unexplained.Rollout && last.Life.Bounded == "":
+		return fix.say(3, stopped+", but other producers are starting, in a rolling restart or a new leak; scan again in 15 minutes")
 	case last.forever || first.Life.Bounded != "":
 		return fix.say(0, stopped)
 	case expired && last.basis == evidence.Counted && last.entries > past.NewbornEnough+fixNoise*first.entries && !fix.Falling:

@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,14 +41,14 @@ func TestRolloutDuringAScanIsHealthy(t *testing.T) {
 
 func TestRolloutDoesNotExplainOtherIDs(t *testing.T) {
 	unseen := func(h *history) (events []event) {
-		for at := time.Duration(0); at < simulatedInterval; at += 200 * time.Millisecond {
+		for at := time.Duration(0); at < simulatedInterval; at += 700 * time.Millisecond {
 			events = append(events, event{simulatedNow.Add(at), func(at time.Time) { h.id(at) }})
 		}
 		return events
 	}
 	s := rolloutScan(1, 0, 15, unseen)
 	if v := Diagnose(s); v.Level != Armed || !past.Observe(s).Unexplained.Now {
-		t.Errorf("100 ids that no topic shows, in addition to a rollout of 40: %s", v.Sentence)
+		t.Errorf("28 ids that no topic shows, in addition to a rollout of 40: %s", v.Sentence)
 	}
 }
 
@@ -88,20 +89,49 @@ func churnScan(age, backdated time.Duration) *evidence.Scan {
 	return s
 }
 
-// These producers look like those of a rollout in both readings. Only the past of the counter shows the difference.
+// addHistory gives a topic a history of one sample, which lasts five minutes.
+func addHistory(s *evidence.Scan, topic string, x evidence.Sample) {
+	x.To = x.From + 5*time.Minute.Milliseconds()
+	x.Weight = 1
+	s.Histories = append(s.Histories, evidence.History{
+		Kind: evidence.ProducerEntries, Topic: topic, Source: evidence.SourceHistory,
+		From: x.From, To: s.Ended.UnixMilli(), Samples: []evidence.Sample{x},
+	})
+}
+
+// These producers look like those of a rollout in both readings. Only the past shows the difference.
 func TestLeakOfProducersThatOutliveAScanIsNoRollout(t *testing.T) {
 	if past.Observe(churnScan(5*time.Minute, 0)).Unexplained.Now {
 		t.Fatal("the first 600 producers do not pass for a rollout, so the other cases prove nothing")
 	}
 	noPast := churnScan(3*time.Hour, 0)
 	withoutPast(noPast)
+	backfill := churnScan(3*time.Hour, 0)
+	newest := backfill.Counter[len(backfill.Counter)-1].PID
+	addHistory(backfill, "archive", evidence.Sample{From: ago(calc.Day).UnixMilli(), PID: newest - 100})
+	counted := churnScan(20*time.Minute, 0)
+	addHistory(counted, "jobs", evidence.Sample{From: ago(10 * time.Minute).UnixMilli(), New: 1100})
 	for name, s := range map[string]*evidence.Scan{
-		"3 hours old":          churnScan(3*time.Hour, 0),
-		"without a history":    noPast,
-		"with backdated times": churnScan(3*time.Hour, calc.Day),
+		"3 hours old":                        churnScan(3*time.Hour, 0),
+		"without a history":                  noPast,
+		"with backdated times":               churnScan(3*time.Hour, calc.Day),
+		"with a backfill in another topic":   backfill,
+		"young, with a history of the topic": counted,
 	} {
 		if v := Diagnose(s); v.Level == Healthy || !past.Observe(s).Unexplained.Now {
 			t.Errorf("%s: the new ids count as explained: %s", name, v.Sentence)
 		}
+	}
+}
+
+// People verify a fix right after its deployment, which may have started another leak.
+func TestVerifyFixDuringARollout(t *testing.T) {
+	h := newHistory(1, 3)
+	h.now = ago(4 * time.Hour)
+	h.topic("old", 2)
+	h.run(h.leak("old", 0.5, ago(5*time.Hour), 1, 1))
+	fix := VerifyFix([]*evidence.Scan{h.scan(), churnScan(5*time.Minute, 0)})
+	if fix.Exit != 3 || !strings.Contains(fix.Sentence, "in a rolling restart or a new leak; scan again") {
+		t.Errorf("exit %d: %s", fix.Exit, fix.Sentence)
 	}
 }

@@ -315,13 +315,16 @@ func (f *Topic) LocalBirths() float64 {
 // CounterClears reports whether the counter leaves no room for a leak beyond what was seen.
 func (f *Facts) CounterClears() bool {
 	c := &f.Counter
-	return c.Known && c.Span >= restSpanMin && (c.PerSecond+c.Error-f.birthsAccounted()/ExplainedEnough)*c.Span.Seconds() < counterEnough
+	if !c.Known || c.Span < restSpanMin {
+		return false
+	}
+	spare := (c.PerSecond + c.Error - f.birthsAccounted()/ExplainedEnough) * c.Span.Seconds()
+	return spare-f.rolloutIDs < counterEnough
 }
 
 // birthsAccounted returns the producer ids a second that the sampled topics, and transactional ids without a topic, use.
 func (f *Facts) birthsAccounted() float64 {
-	// The rates of the topics already include some ids of a rollout, so a sum would count those twice.
-	births := max(f.BirthsSeen(), f.rolloutIDs()/max(f.Counter.Span, time.Second).Seconds())
+	births := f.BirthsSeen()
 	if l := f.Leftover(evidence.TransactionalIDs); l.Unattributed {
 		births += max(l.PerSecond, f.TalliedRate(l.Kind))
 	}

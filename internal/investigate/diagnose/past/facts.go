@@ -55,6 +55,8 @@ type Facts struct {
 	ByName    map[string]*Topic
 	Leftovers []Leftover
 	Births    Births
+	// rolloutIDs is the number of the counter's ids that a rolling restart took during the scan.
+	rolloutIDs float64
 
 	// These fields describe how far the evidence reaches.
 	Covered     float64
@@ -122,6 +124,7 @@ func (in *Input) observeCluster(holidays holidayRule) *Facts {
 
 	f.Births = f.birthRate()
 	f.Covered = f.coverage()
+	f.rolloutIDs = f.countRolloutIDs()
 	f.Unexplained = f.unexplained()
 	f.Undecided = f.undecidedTopics()
 	f.Omitted = f.omittedEntries()

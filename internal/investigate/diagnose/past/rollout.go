@@ -9,10 +9,10 @@ import (
 // This file accounts for the ids of a rolling restart during the scan. The second reading has only the newest records,
 // so in a busy topic it lacks the first batches of the restarted producers, and they do not count as new.
 
-// rolloutIDs returns how many of the ids that were handed out during the scan belong to producers that wrote between
-// the readings, and again in the second one. It is 0 unless the rate of the counter is new: a leak whose producers
-// outlive the scan has the same records.
-func (f *Facts) rolloutIDs() float64 {
+// countRolloutIDs returns how many of the ids that were handed out during the scan belong to producers that wrote
+// between the readings, and again in the second one. A leak whose producers outlive the scan has the same records, so
+// neither the past of the counter nor that of the topic may show more new producers than a restart creates.
+func (f *Facts) countRolloutIDs() float64 {
 	if !f.counterRateIsNew() {
 		return 0
 	}
@@ -20,6 +20,9 @@ func (f *Facts) rolloutIDs() float64 {
 	recent := f.Scan.Started.Add(-youngAge).UnixMilli()
 	ids := map[int64]bool{}
 	for _, t := range f.Topics {
+		if t.curve.Sum(f.Scan.Ended.Add(-RestartSpan), t.curve.To)/t.FanOut >= YoungBirths {
+			continue
+		}
 		for i := range t.Producers {
 			p := &t.Producers[i]
 			if !p.Born && p.last > recent && f.Counter.handedOut(p.PID) {
@@ -38,7 +41,9 @@ func (f *Facts) counterRateIsNew() bool {
 	}
 	limit := YoungBirths + f.IDs.Off
 	span := max(evidence.Duration(2*limit/f.Counter.PerSecond), RestartSpan)
-	return f.mostIDsSince(f.Scan.Ended.Add(-span)) < limit
+	since := f.Scan.Ended.Add(-span)
+	// One new producer with old timestamps misleads the bound. The curve omits such producers, but may be empty.
+	return max(f.mostIDsSince(since), f.IDs.Curve.Sum(since, f.IDs.Curve.To)) < limit
 }
 
 // handedOut reports whether a producer id was handed out between the probes. It misses the ids of a block that one

@@ -13,6 +13,8 @@ import (
 // Unexplained has the producer ids that no topic and no transactional id accounts for.
 type Unexplained struct {
 	Now bool // the cluster hands them out during the scan
+	// Rollout is set instead of Now if a rolling restart explains them. A young leak can look the same.
+	Rollout bool
 	// IDs are those since a time in the last week, if their entries could matter to a heap. They reveal a paused leak
 	// in a topic that the account cannot see, or that the samples have missed.
 	IDs   float64
@@ -22,9 +24,8 @@ type Unexplained struct {
 }
 
 func (f *Facts) unexplained() (u Unexplained) {
-	c := &f.Counter
-	issues := c.Known && c.Count >= counterEnough && c.PerSecond-c.Error >= BirthsPerSecondMin
-	u.Now = issues && f.birthsAccounted() < ExplainedEnough*c.PerSecond
+	u.Now = f.exceedsTopics(f.Counter.Count - f.rolloutIDs)
+	u.Rollout = !u.Now && f.exceedsTopics(f.Counter.Count)
 	u.IDs, u.Since = f.unexplainedInWeek()
 	u.Spare = f.recentIDs()
 	for _, t := range f.Topics {
@@ -34,6 +35,16 @@ func (f *Facts) unexplained() (u Unexplained) {
 	}
 	u.Spare = max(u.Spare, 0)
 	return u
+}
+
+// exceedsTopics reports whether so many ids between the probes are clearly more than the topics' new producers.
+func (f *Facts) exceedsTopics(ids float64) bool {
+	c := &f.Counter
+	if !c.Known || ids < counterEnough {
+		return false
+	}
+	rate := ids / c.Span.Seconds()
+	return rate-c.Error >= BirthsPerSecondMin && f.birthsAccounted() < ExplainedEnough*rate
 }
 
 // without subtracts the ids of some topics from slots of the counter. It modifies slots.
