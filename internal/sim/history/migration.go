@@ -387,6 +387,9 @@ func (m *move) switchToTarget() {
 		m.ReviveCleaned(t, m.Now())
 	}
 	m.forgetUnmoved()
+	if q := m.queue.jobs; q != nil {
+		q.ForgetCounts()
+	}
 	m.Disrupt()
 	m.RenewOffsets(nil, time.Now())
 	m.FollowLogStarts(nil)

@@ -31,6 +31,7 @@ type Queue struct {
 	Acks          map[*Record][]*JobAck
 	Moves         []*QueueMove
 	lastDelivered map[*Record]time.Time // when each job used up its deliveries
+	countsSince   time.Time             // the last call of ForgetCounts
 	faultsNoted   time.Time             // the last call of NoteFaults
 	markers       []*heldMarker
 	losses        []int32   // the partitions that a reported loss has covered
@@ -281,7 +282,7 @@ func (q *Queue) deliverMarker(sent time.Time, partition int32, offset int64) Del
 // counted returns the job's delivery count at its last confirmed release, unless a move may have cleared it.
 func (q *Queue) counted(r *Record, offset int64, asOf time.Time) (count int16) {
 	for _, a := range q.Acks[r] {
-		cleared := slices.ContainsFunc(q.Moves, func(m *QueueMove) bool {
+		cleared := a.Sent.Before(q.countsSince) || slices.ContainsFunc(q.Moves, func(m *QueueMove) bool {
 			return m.covers(r.Place.Index) && m.mayFollow(a.Change)
 		})
 		if a.Ack == share.Release && a.offset == offset && a.heldAt(asOf) && !cleared {
@@ -289,6 +290,14 @@ func (q *Queue) counted(r *Record, offset int64, asOf time.Time) (count int16) {
 		}
 	}
 	return count
+}
+
+// ForgetCounts enters the cut-over to a copy, which has no delivery counts: docs/reference/migration.md#share-groups.
+// Unlike RewindToStarts, it lets no finished job run again.
+func (q *Queue) ForgetCounts() {
+	q.l.Mu.Lock()
+	defer q.l.Mu.Unlock()
+	q.countsSince = q.l.Now()
 }
 
 // acknowledge enters acknowledgements of one partition just before they are sent.

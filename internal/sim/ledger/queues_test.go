@@ -79,6 +79,19 @@ var queueJudgements = []judgement{
 		accepted := errors.Join(j.withoutLetter("soon", func(*Queue) {}), j.withoutLetter("cut off", late(true)))
 		return accepted, j.withoutLetter("healthy", late(false))
 	}},
+	{"count restarts without a cut-over", RuleVanishes, "is back at 1", func(j *judgedLedger) (error, error) {
+		q := j.AddQueue("g", j.p.Topic)
+		job := j.reads(j.stored(nil)).Records[0]
+		releaseFirstDelivery := func() error {
+			d, err := q.deliver(j.Now(), 0, job, 1)
+			d.Ack = share.Release
+			j.concludeAck(q.acknowledge(0, []Delivery{d}), nil)
+			return err
+		}
+		before := releaseFirstDelivery()
+		q.ForgetCounts()
+		return errors.Join(before, releaseFirstDelivery()), releaseFirstDelivery()
+	}},
 	{"only rejected late", RuleVanishes, "has no dead letter", func(j *judgedLedger) (error, error) {
 		return j.rejectedLate("finished", share.Reject), j.rejectedLate("open", share.Release)
 	}},
