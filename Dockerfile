@@ -1,5 +1,5 @@
 # The binary is cross-compiled: docker buildx build --platform linux/amd64,linux/arm64 emulates nothing.
-FROM --platform=$BUILDPLATFORM golang:1.26.8 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27.5 AS build
 ARG TARGETOS
 ARG TARGETARCH
 WORKDIR /src

@@ -165,11 +165,11 @@ golangci: ## golangci-lint on the code that is newer than version 0.1
 	@mkdir -p bin/.cache
 	@sed '/^#/d; s/.*/      - ^&$$/' internal/lint/testdata/older-files.txt | \
 		sed '/^    paths:/r /dev/stdin' .golangci.yml >bin/.cache/golangci.yml
-	bash scripts/tool.sh github.com/golangci/golangci-lint/v2/cmd/golangci-lint 2.12.2 run \
+	bash scripts/tool.sh github.com/golangci/golangci-lint/v2/cmd/golangci-lint 2.16.0 run \
 		--config bin/.cache/golangci.yml --new-from-rev $(GOLANGCI_SINCE) ./... $(call programs,-tags e2e)
 
 actionlint: ## actionlint on GitHub's workflows
-	bash scripts/tool.sh github.com/rhysd/actionlint/cmd/actionlint 1.7.7 .github/workflows/*.yml
+	bash scripts/tool.sh github.com/rhysd/actionlint/cmd/actionlint 1.7.12 .github/workflows/*.yml
 
 lint-all: lint actionlint ## lint, actionlint and golangci
 	$(if $(CI),bash scripts/in-fixed-path.sh) $(MAKE) golangci

@@ -398,6 +398,7 @@ func (c *consumption) fetchError(e kgo.FetchError) error {
 	switch {
 	case errors.Is(e.Err, kerr.OffsetOutOfRange):
 		return fmt.Errorf("topic %s partition %d: the records were deleted before they could be read (`ottla topic describe %s` shows the offset range)", c.topic, e.Partition, c.topic)
+	case known && errors.Is(e.Err, kerr.CorruptMessage): // The broker has found the damage, and not the client.
 	case !known, errors.As(e.Err, new(*kerr.Error)), connect.IsNoResponse(e.Err):
 		return connect.TopicError(c.topic, e.Err)
 	}

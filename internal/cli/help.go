@@ -57,7 +57,7 @@ func printHelp(cmd *cobra.Command, _ []string) {
 	page.commands(cmd)
 	if cmd.HasParent() { // The root has the flags of serve, which would push its commands off the screen.
 		page.flags(cmd.LocalFlags())
-		page.section("Global Flags", cmd.InheritedFlags().FlagUsages())
+		page.section("Global Flags", flagRows(cmd.InheritedFlags()))
 	}
 	if cmd.HasAvailableSubCommands() {
 		fmt.Fprintf(&page, "\nUse \"%s [command] --help\" for more information about a command.\n", cmd.CommandPath())
@@ -118,8 +118,21 @@ func (p *helpPage) flags(all *pflag.FlagSet) {
 		groups[title].AddFlag(f)
 	})
 	for _, title := range titles {
-		p.section(title, groups[title].FlagUsages())
+		p.section(title, flagRows(groups[title]))
 	}
+}
+
+// flagRows returns a row for each flag. pflag would add "[=true|false]" to each switch, and so narrow all descriptions.
+func flagRows(flags *pflag.FlagSet) string {
+	var shown pflag.FlagSet
+	flags.VisitAll(func(f *pflag.Flag) {
+		row := *f
+		if f.Value.Type() == "bool" {
+			row.Value = struct{ pflag.Value }{f.Value} // This hides the method by which pflag recognizes a switch.
+		}
+		shown.AddFlag(&row)
+	})
+	return shown.FlagUsages()
 }
 
 // wrapHelp wraps the lines of text that are wider than helpColumns.

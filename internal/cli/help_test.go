@@ -38,7 +38,7 @@ func TestHelpWidth(t *testing.T) {
 			t.Errorf("%s: wrapping leaves a short line within a paragraph: %s", path, line)
 		}
 		got := unwrap(help)
-		flags, name := cmd.LocalFlags().FlagUsages(), path
+		flags, name := strings.ReplaceAll(cmd.LocalFlags().FlagUsages(), "[=true|false]", ""), path
 		switch path {
 		case "ottla": // Its flags are those of serve, whose help it refers to.
 			flags = `the flags of "ottla serve"`

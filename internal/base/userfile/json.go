@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -16,9 +17,9 @@ func JSON(text []byte, into any) error {
 	err := json.Unmarshal(text, into)
 	at := 0
 	if syntax, is := errors.AsType[*json.SyntaxError](err); is {
-		at = int(syntax.Offset) - 1
+		at = lastCharacter(text, syntax.Offset)
 	} else if wrong, is := errors.AsType[*json.UnmarshalTypeError](err); is {
-		at = int(wrong.Offset) - 1
+		at = lastCharacter(text, wrong.Offset)
 	} else {
 		return err
 	}
@@ -26,8 +27,15 @@ func JSON(text []byte, into any) error {
 	if len(content) == 0 {
 		return errors.New("the file is empty")
 	}
-	line, column := Position(text, min(max(at, 0), len(content)-1))
+	line, column := Position(text, min(at, len(content)-1))
 	return fmt.Errorf("line %d, column %d: %w", line, column, JSONCause(text, err))
+}
+
+// lastCharacter returns the start of the character before end. The offsets of package json follow the wrong character.
+func lastCharacter(text []byte, end int64) int {
+	read := text[:min(int(end), len(text))]
+	_, size := utf8.DecodeLastRune(read)
+	return len(read) - size
 }
 
 // Position returns the line and the column of a byte of text. Both start at 1, and the column counts characters.
@@ -41,10 +49,7 @@ func Position(text []byte, offset int) (line, column int) {
 // JSONCause rewords the error of json.Unmarshal for text, without a position. It returns any other error unchanged.
 func JSONCause(text []byte, err error) error {
 	if wrong, is := errors.AsType[*json.UnmarshalTypeError](err); is {
-		name := "the text"
-		if wrong.Field != "" {
-			name = fmt.Sprintf("%q", strings.ToLower(wrong.Field[strings.LastIndexByte(wrong.Field, '.')+1:]))
-		}
+		name := fieldName(wrong.Field)
 		kind, number, _ := strings.Cut(wrong.Value, " ")
 		if number != "" {
 			return fmt.Errorf("%s is out of range, or is not written as a whole number", name)
@@ -59,10 +64,20 @@ func JSONCause(text []byte, err error) error {
 		return fmt.Errorf("%s has %s where %s is needed", name, kinds[kind], jsonKind(wrong.Type))
 	}
 	if syntax, is := errors.AsType[*json.SyntaxError](err); is {
-		at := min(max(int(syntax.Offset)-1, 0), len(text))
+		at := lastCharacter(text, syntax.Offset)
 		return errors.New("invalid JSON: " + syntaxCause(bytes.TrimSpace(text[:at]), text[at:], syntax.Error()))
 	}
 	return err
+}
+
+// fieldName returns the last name in the path of an error of package json. The path also has the indexes of lists.
+func fieldName(path string) string {
+	for _, step := range slices.Backward(strings.Split(path, ".")) {
+		if strings.Trim(step, "0123456789") != "" {
+			return fmt.Sprintf("%.64q", strings.ToLower(step))
+		}
+	}
+	return "the text"
 }
 
 func jsonKind(t reflect.Type) string {

@@ -22,6 +22,7 @@ func TestJSON(t *testing.T) {
 		"{\"a\": \"secret\n}":                  "line 1, column 14: invalid JSON: a string lacks its closing quote",
 		"{\"items\": [\n{\"n\": \"secret\"}]}": `line 2, column 14: "n" has a string where a number without quotes is needed`,
 		"{\"items\": [{\"n\": 1.5}]}":          `"n" is out of range, or is not written as a whole number`,
+		"{\"items\": [{}, 7]}":                 `"items" has a number where an object in { } is needed`,
 		"[]":                                   "the text has a list where an object in { } is needed",
 		"secret,0,5":                           "line 1, column 1: invalid JSON: want { at the start",
 	} {

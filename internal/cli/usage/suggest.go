@@ -189,22 +189,28 @@ func WrongFlag(cmd *cobra.Command, err error) error {
 	return fmt.Errorf("%w%s", flagError(err), DidYouMean(name, known))
 }
 
-// goErrors are the words of Go's parsers in the errors of flags, and what is said instead.
+// goErrors are the words of pflag and of Go's parsers in the errors of flags, and what is said instead.
 var goErrors = []struct {
 	pattern *regexp.Regexp
 	text    string
 }{
-	{regexp.MustCompile(`: strconv\.ParseBool: parsing ".*": invalid syntax$`), ": want true or false"},
-	{regexp.MustCompile(`: strconv\.\w+: parsing ".*": value out of range$`), ": the number is too large or too small"},
+	{regexp.MustCompile(`: must be true or false$`), ": want true or false"},
+	// pflag says the same of a number that is out of range as of a word.
+	{regexp.MustCompile(`^(invalid argument "[-+]?\d+" .*): must be [a-z -]+ integer$`), "$1" + outOfRange},
+	{regexp.MustCompile(`: must be ([a-z -]+ integer|a number)$`), ": want a number"},
+	// The flags for lists return the errors of strconv.
+	{regexp.MustCompile(`: strconv\.\w+: parsing ".*": value out of range$`), outOfRange},
 	{regexp.MustCompile(`: strconv\.\w+: parsing ".*": invalid syntax$`), ": want a number"},
 }
+
+const outOfRange = ": the number is too large or too small"
 
 // flagError puts what is wrong with a flag into words that name no part of Go.
 func flagError(err error) error {
 	text := err.Error()
 	for _, g := range goErrors {
 		if g.pattern.MatchString(text) {
-			return errors.New(g.pattern.ReplaceAllLiteralString(text, g.text))
+			return errors.New(g.pattern.ReplaceAllString(text, g.text))
 		}
 	}
 	return err

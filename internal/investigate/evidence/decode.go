@@ -43,7 +43,7 @@ func Decode(r io.Reader) (*Scan, error) {
 		return nil, errNoObject
 	}
 	err := d.object(d.fields(s))
-	if errors.Is(err, io.EOF) {
+	if d.in.ended { // Package json has several errors for a file that ends early.
 		err = io.ErrUnexpectedEOF
 	}
 	if err != nil {
@@ -189,6 +189,7 @@ func list[T any](d *decoder, into *[]T, most int, inside func(*T) int) func() er
 type guard struct {
 	r            io.Reader
 	size, commas int
+	ended        bool // a read has found nothing more
 }
 
 // next begins another value.
@@ -200,6 +201,7 @@ func (g *guard) Read(p []byte) (int, error) {
 		return 0, errValueLarge
 	}
 	n, err := g.r.Read(p[:min(len(p), aheadMax)])
+	g.ended = n == 0 && errors.Is(err, io.EOF)
 	g.size += n
 	g.commas += bytes.Count(p[:n], []byte{','})
 	return n, err

@@ -209,7 +209,8 @@ var zstdEncoders [zstd.SpeedBestCompression + 1]struct {
 func compressZstd(level int, dst, src []byte) ([]byte, error) {
 	speed := zstd.SpeedDefault
 	if level != LevelDefault {
-		speed = zstd.EncoderLevelFromZstd(level)
+		// The library's level above this one is 5 to 40 times slower, and takes 30 MB for each encoder.
+		speed = min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression)
 	}
 	e := &zstdEncoders[speed]
 	e.once.Do(func() {

@@ -40,7 +40,7 @@ func openJKS(b []byte, password, passwordKey string) (*jks, error) {
 	switch err := store.Load(r, nil); {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, errors.New("the file is truncated or corrupt: it ends before the data that it announces")
-	case err != nil && err.Error() != "got invalid digest": // The library has no sentinel, and has read all entries.
+	case err != nil && err.Error() != "got invalid digest": // The library has no sentinel, and has found the end.
 		return nil, fmt.Errorf("the file is corrupt: %w", err)
 	}
 	end := len(b) - r.Len()
@@ -49,6 +49,11 @@ func openJKS(b []byte, password, passwordKey string) (*jks, error) {
 	matches := func(form []byte) bool { return bytes.Equal(sha1Of(form, []byte(jksChecksumText), content), checksum) }
 	if password != "" && !slices.ContainsFunc(jksPasswords(password), matches) {
 		return nil, fmt.Errorf("%s is wrong, or the file is corrupt", passwordKey)
+	}
+	// The library keeps the entries only if the checksum matches, so it gets that of an empty password.
+	unprotected := slices.Concat(content, sha1Of([]byte(jksChecksumText), content))
+	if err := store.Load(bytes.NewReader(unprotected), nil); err != nil {
+		return nil, fmt.Errorf("the file is corrupt: %w", err)
 	}
 	return &jks{store, content}, nil
 }

@@ -1,9 +1,9 @@
 module ottla-compat/confluent-kafka-go
 
-go 1.26.8
+go 1.27.5
 
 require (
-	github.com/confluentinc/confluent-kafka-go/v2 v2.11.1
+	github.com/confluentinc/confluent-kafka-go/v2 v2.16.1
 	ottla-compat/driver v0.0.0
 )
 

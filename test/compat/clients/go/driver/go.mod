@@ -1,3 +1,3 @@
 module ottla-compat/driver
 
-go 1.26
+go 1.27.5
