@@ -21,7 +21,7 @@ x-store: &store
   # OTTLA_SCHEMA_REGISTRY_HOSTS: broker1,broker2,broker3
 services:
   s3:
-    image: versity/versitygw:v1.8.0
+    image: versity/versitygw:v1.12.0
     command: ["--port", ":7070", "--access", "ottla", "--secret", "ottla-secret", "posix", "/data"]
     volumes: ["s3-data:/data"]
     restart: unless-stopped

@@ -55,8 +55,7 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
-      - # These steps install Helm, an API server and oauth2-proxy from conda-forge.
-        if: startsWith(matrix.step, 'deploy') || startsWith(matrix.step, 'console')
+      - # The steps install their toolchains, Helm, an API server and oauth2-proxy from conda-forge.
         uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

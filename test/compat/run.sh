@@ -10,8 +10,8 @@
 #                                 what needs to kill the broker is skipped
 #   THROUGH=2 run.sh PATH/TO/ottla  against a cluster of three, through broker 2; see through.sh
 # Further arguments (-run REGEXP, -parts REGEXP, -clients REGEXP, -keep) go to the suite: see main.go. The Kafka jars come from
-# Maven Central into test/compat/.cache, the clients of clients/ into test/compat/.cache/clients; a JDK, Maven and kcat are
-# installed with apt-get where they are missing. Results go to $RESULTS (default test/compat/.cache/results.jsonl, begun
+# Maven Central into test/compat/.cache, the clients of clients/ into test/compat/.cache/clients; the toolchains and kcat are
+# installed where they are missing. Results go to $RESULTS (default test/compat/.cache/results.jsonl, begun
 # anew), the report card to test/compat/.cache/compatibility.md, with --all to docs/reference/compatibility.md; its data go beside it, as .json.
 # Ends with "N passed, N failed" and, after a failure, with code 1.
 set -euo pipefail
@@ -19,6 +19,8 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)
 cache=$here/.cache
 
+source "$root/.ci/toolchains.sh"
+need_toolchain javac mvn node python3 cargo
 bash "$here/jars.sh"
 command -v kcat >/dev/null || { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends kcat librdkafka1; } >&2
 if [ ! -e "$cache/classes/stamp" ] || [ -n "$(find "$here/java" -name '*.java' -newer "$cache/classes/stamp")" ]; then

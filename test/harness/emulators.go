@@ -23,7 +23,7 @@ import (
 const (
 	fakeGCSVersion = "v1.56.1"
 	// Earlier versions of Azurite ignore the start of a listing.
-	azuriteVersion = "3.37.0"
+	azuriteVersion = "3.38.0"
 
 	azureAccount, azureKey = "harness", "the key of an emulator"
 	// emulatorStartMax is the timeout for an installed emulator to start. It allows for a busy machine.

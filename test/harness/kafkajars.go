@@ -20,7 +20,7 @@ func below(version string, major, minor int) bool {
 // kafkaPOM returns a Maven POM that depends on the broker, and on a logging library that works on a current JDK.
 func kafkaPOM(version string) string {
 	const log4j = "org.apache.logging.log4j:log4j-"
-	artifacts := []string{"org.apache.kafka:kafka_2.13:" + version, log4j + "slf4j-impl:2.25.4", log4j + "core:2.25.4"}
+	artifacts := []string{"org.apache.kafka:kafka_2.13:" + version, log4j + "slf4j-impl:2.26.1", log4j + "core:2.26.1"}
 	if below(version, 4, 0) {
 		artifacts = []string{"org.apache.kafka:kafka_2.12:" + version, "ch.qos.reload4j:reload4j:1.2.25",
 			"org.slf4j:slf4j-reload4j:1.7.36"}

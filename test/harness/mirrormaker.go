@@ -3,7 +3,7 @@ package harness
 import "context"
 
 // mirrorMakerVersion is older than KafkaVersion, whose MirrorMaker is not available as a jar.
-const mirrorMakerVersion = "4.3.1"
+const mirrorMakerVersion = "4.3.2"
 
 // MirrorMakerJVM are the options that Kafka's connect-mirror-maker.sh gives to Java.
 var MirrorMakerJVM = []string{"-Xms256M", "-Xmx2G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",

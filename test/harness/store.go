@@ -17,7 +17,7 @@ import (
 	"ottla/test/cluster/flaky"
 )
 
-const versitygwVersion = "v1.8.0"
+const versitygwVersion = "v1.12.0"
 
 // StoreOptions describe the store of a cluster.
 type StoreOptions struct {

@@ -70,15 +70,14 @@ with_node() { # CLIENT HEADING
   client=$1
   CACHE=$clients bash "$root/test/compat/clients/node/$1/install.sh" >/dev/null
   way "$2" >"$work/trace.cjs"
-  # A client that needs a newer Node.js has it among its modules.
-  (cd "$work" && PATH=$modules/.bin:$PATH NODE_PATH=$modules NODE_OPTIONS='--require ./trace.cjs' \
+  (cd "$work" && NODE_PATH=$modules NODE_OPTIONS='--require ./trace.cjs' \
     timeout 120 node "$programs/$1.cjs" "$address") >"$work/$1.log" 2>&1
   check "the page finds the line of code" grep -m 1 "$1.cjs:$(leak_line "$1.cjs"):" "$work/$1.log"
 }
 
 with_c() {
   client=librdkafka
-  gcc -g -o "$work/leak" "$programs/leak.c" -l:librdkafka.so.1
+  gcc -std=c23 --sysroot=/ -g -o "$work/leak" "$programs/leak.c" -l:librdkafka.so.1
   begin librdkafka "$work/leak" "$address"
   check "logs the page's text" await 60 logged librdkafka "$work/librdkafka.log"
   PID=${began[librdkafka]} check "the page finds the line of code" shows librdkafka "leak.c:$(leak_line leak.c)\$"

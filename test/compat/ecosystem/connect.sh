@@ -5,9 +5,9 @@ port=()
 connect_main=org.apache.kafka.connect.cli.ConnectDistributed
 
 # file_connector_jars replaces kafka_jars in scenarios with Kafka's file connectors. These have no jar for 4.4.0, and
-# those of 4.3.1 use a class that a worker of 4.4.0 lacks. So the worker is of 4.3.1 too.
+# those of 4.3.2 use a class that a worker of 4.4.0 lacks. So the worker is of 4.3.2 too.
 file_connector_jars() {
-  kafka_version=4.3.1
+  kafka_version=4.3.2
   kafka_libs=$cache/kafka-$kafka_version
   jars "$eco/pom.xml" "$kafka_libs" -Dkafka.version=$kafka_version -Pfile-connectors
 }

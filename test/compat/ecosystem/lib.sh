@@ -18,6 +18,7 @@ export RESULTS CACHE
 if [ -z "${ECOSYSTEM_BOUNDED:-}" ]; then
   ECOSYSTEM_BOUNDED=1 exec timeout -k 20 "${LIMIT:-900}" "$0" "$@"
 fi
+source "$eco/../../../.ci/toolchains.sh"
 kafka_version=4.4.0
 run=$(date +%s)-$$ # part of the names of topics and groups: each run has new ones
 work=$(mktemp -d "${TMPDIR:-/tmp}/ecosystem.XXXXXX")
@@ -115,8 +116,7 @@ installed() {
 # jars POM DIRECTORY [MAVEN_OPTION...] fills the directory with the jars that the POM names, and makes it anew when the
 # POM has changed.
 jars() {
-  installed javac default-jdk-headless
-  installed mvn maven
+  need_toolchain javac mvn
   cmp -s "$1" "$2/pom.xml" && return
   log "fetches the jars of ${1#"$eco"/}"
   rm -rf "$2" && mkdir -p "$2"

@@ -6,7 +6,8 @@ version=$(sed -n 's/.*spark-sql-kafka.*<version>\(.*\)<.version>.*/\1/p' "$scena
 venv=$cache/spark-venv
 if ! grep -q "^Version: $version$" "$venv"/lib/python3*/site-packages/pyspark-*.dist-info/METADATA 2>/dev/null; then
   log "installs pyspark $version"
-  python3 -m venv "$venv" 2>/dev/null || { installed /none python3-venv && python3 -m venv "$venv"; }
+  need_toolchain python3
+  python3 -m venv "$venv"
   timeout 800 "$venv/bin/python" -m pip install -q "pyspark==$version" >"$work/pip.log" 2>&1 || { tail -3 "$work/pip.log"; exit 1; }
 fi
 # Omit the jars that Spark already includes in any version.

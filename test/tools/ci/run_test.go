@@ -37,7 +37,8 @@ func newRepository(t *testing.T) *repository {
 		r.must(os.WriteFile(filepath.Join(r.dir, name), text, 0o644))
 	}
 	r.must(os.WriteFile(filepath.Join(home, "make"), []byte(fakeMake), 0o755))
-	r.run(0, `for tool in apt-get unshare python3; do ln -s "$(type -P true)" ~/$tool; done
+	r.run(0, `for tool in apt-get unshare; do ln -s "$(type -P true)" ~/$tool; done
+		for tool in javac mvn node python3 cargo gcc; do echo 'echo 999' >~/$tool && chmod +x ~/$tool; done
 		mkdir -p deploy test/compat && touch deploy/file test/compat/file
 		git init -q && git config user.name test && git config user.email test@example.com
 		git add . && git commit -qm first`)

@@ -10,9 +10,6 @@ exec 9>"$cache/$client.lock" && flock 9
 
 # An interrupted installation can leave an interpreter without pip, so only the stamp shows a usable environment.
 if [ ! -e "$dir/stamp" ] || [ ! -x "$dir/bin/python" ]; then
-  if ! python3 -c 'import venv, ensurepip' 2>/dev/null; then
-    { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends python3-venv; } >&2
-  fi
   rm -rf "$dir" && python3 -m venv "$dir" >&2
 fi
 if [ ! -e "$dir/stamp" ] || [ -n "${UPGRADE:-}" ]; then

@@ -8,7 +8,7 @@
   <packaging>pom</packaging>
   <properties>
     <!-- Maven does not find kafka-streams-integration-tests in version 4.4.0. -->
-    <kafka.version>4.3.1</kafka.version>
+    <kafka.version>4.3.2</kafka.version>
   </properties>
   <dependencies>
     <dependency>
@@ -49,11 +49,11 @@
     </dependency>
     <dependency>
       <groupId>org.junit.jupiter</groupId><artifactId>junit-jupiter</artifactId>
-      <version>5.14.4</version>
+      <version>6.1.3</version>
     </dependency>
     <dependency>
       <groupId>org.junit.platform</groupId><artifactId>junit-platform-launcher</artifactId>
-      <version>1.14.4</version>
+      <version>6.1.3</version>
     </dependency>
     <dependency>
       <groupId>org.hamcrest</groupId><artifactId>hamcrest</artifactId>

@@ -18,10 +18,8 @@ logs=$root/bin/logs/streams-suite
 selected=$(grep '^[a-z]' "$here/classes.txt" | grep -E "${TESTS:-.}") ||
   { echo "no line of classes.txt matches TESTS=${TESTS:-}" >&2; exit 1; }
 
-if ! command -v javac >/dev/null || ! command -v mvn >/dev/null; then
-  apt-get update >&2
-  DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends default-jdk-headless maven >&2
-fi
+source "$root/.ci/toolchains.sh"
+need_toolchain javac mvn
 if ! cmp -s "$here/jars.xml" "$jars/jars.xml"; then
   echo "fetching the test jars of Apache Kafka" >&2
   rm -rf "$jars"

@@ -1,2 +1,2 @@
 #!/usr/bin/env bash
-exec bash "$(dirname "${BASH_SOURCE[0]}")/../install.sh" @platformatic/kafka platformatic-kafka node@22
+exec bash "$(dirname "${BASH_SOURCE[0]}")/../install.sh" @platformatic/kafka platformatic-kafka

@@ -1,0 +1,37 @@
+# The oldest toolchains that the checks support, and their packages in conda-forge. Debian's are older. go.mod names the
+# version of Go. .ci/run and the scripts of test/compat source this file.
+declare -gA toolchains=(
+  [javac]="openjdk 25" [mvn]="maven 3.10" [node]="nodejs 26" [python3]="python 3.15" [cargo]="rust 1.100" [gcc]="gcc 16"
+)
+
+# has_version reports whether a command exists in this version or a later one.
+has_version() { # COMMAND VERSION
+  local found
+  # The first line of gcc may name the build of a distribution in parentheses.
+  found=$("$1" --version 2>/dev/null | sed -n '1s/([^)]*)//g; 1p' | grep -oE '[0-9]+(\.[0-9]+)*' | sed -n '$p') &&
+    printf '%s\n' "$2" "$found" | sort -C -V
+}
+
+# need_toolchain installs each command that is missing or too old into the user's cache, and puts it first on PATH.
+need_toolchain() { # COMMAND...
+  local command package version dir
+  for command in "$@"; do
+    read -r package version <<<"${toolchains[$command]}"
+    if has_version "$command" "$version"; then continue; fi
+    dir=${XDG_CACHE_HOME:-$HOME/.cache}/ottla/$package-$version
+    mkdir -p "${dir%/*}"
+    # Lanes may need the same toolchain at once.
+    (flock 9 && install_toolchain "$dir" "$package>=$version") 9>"$dir.lock" >&2 || {
+      echo "this check needs $package $version or later: install it, or micromamba, which then fetches it" >&2
+      return 1
+    }
+    export PATH=$dir/bin:$PATH
+  done
+}
+
+install_toolchain() { # DIRECTORY PACKAGE
+  [ ! -e "$1/installed" ] || return 0
+  rm -rf "$1" &&
+    timeout 900 micromamba create -q -y -p "$1" --override-channels -c conda-forge "$2" &&
+    touch "$1/installed"
+}
