@@ -6,10 +6,11 @@ declare -gA toolchains=(
 
 # has_version reports whether a command exists in this version or a later one.
 has_version() { # COMMAND VERSION
-  local found
-  # The first line of gcc may name the build of a distribution in parentheses.
-  found=$("$1" --version 2>/dev/null | sed -n '1s/([^)]*)//g; 1p' | grep -oE '[0-9]+(\.[0-9]+)*' | sed -n '$p') &&
-    printf '%s\n' "$2" "$found" | sort -C -V
+  local line
+  # Before its own version, gcc names the build of a distribution in parentheses.
+  line=$("$1" --version 2>/dev/null | sed -n '1s/([^)]*)//g; 1p') || return 1
+  [[ $line =~ (^|\ )v?([0-9][0-9.]*) ]] || return 1
+  printf '%s\n' "$2" "${BASH_REMATCH[2]}" | sort -C -V
 }
 
 # need_toolchain installs each command that is missing or too old into the user's cache, and puts it first on PATH.
