@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# Runs every fuzz target: fuzz.sh RUNS, such as 1000x. Avoid passing a duration, because Go before 1.27 sometimes fails
-# when it expires (golang/go#75804). Use FUZZSECONDS to limit the time of each target instead. The slowest target takes
-# 0.1 s per input.
+# Runs every fuzz target: fuzz.sh RUNS, such as 1000x. FUZZSECONDS limits the time of each target. The slowest target
+# takes 0.1 s per input.
 #
 # With FUZZSECONDS, the run spends less on its preparation: only Ottla's own code guides the search, and each target
 # starts from a sample of the inputs that earlier runs have found.

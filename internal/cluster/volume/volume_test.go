@@ -174,10 +174,9 @@ func (u *user) close() {
 	}
 }
 
-// randomWait returns less than n units, but never zero. The race detector of Go 1.26 can crash if two goroutines of a
-// synctest bubble receive from timers that are already due, and without Keep the first sweep has such a timer.
+// randomWait returns less than n units.
 func randomWait(random *rand.Rand, n int, unit time.Duration) time.Duration {
-	return max(time.Duration(random.IntN(n))*unit, time.Nanosecond)
+	return time.Duration(random.IntN(n)) * unit
 }
 
 // distant is a store that delays each Create, so that changes overlap with commits.
