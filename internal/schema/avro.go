@@ -213,8 +213,8 @@ func (s *Session) RawAvro(p Part, data []byte) []byte {
 	if err != nil {
 		return nil
 	}
-	var value any
-	if rest, err := library.Decode(f.body, &value); err != nil || len(rest) > 0 {
+	var value any // Its unions have tags, or a date could be encoded again as a timestamp.
+	if rest, err := library.Decode(f.body, &value, avro.TaggedUnions()); err != nil || len(rest) > 0 {
 		return nil
 	}
 	text, err := library.EncodeJSON(value)

@@ -3,7 +3,6 @@ package schema
 import (
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 )
 
@@ -36,8 +35,20 @@ func relax(node any) {
 			}
 		}
 		relaxDecimal(n)
+		dropLogicalTypesOfFields(n)
 		for _, key := range []string{"type", "fields", "items", "values"} {
 			relax(n[key])
+		}
+	}
+}
+
+// dropLogicalTypesOfFields removes each logical type that is on a field instead of its type. For Java and Python it is
+// a mere property, but the library would apply it, and so write other bytes for the same JSON.
+func dropLogicalTypesOfFields(record map[string]any) {
+	fields, _ := record["fields"].([]any)
+	for _, item := range fields {
+		if field, _ := item.(map[string]any); field["type"] != "fixed" { // Such a field is its own type's definition.
+			delete(field, "logicalType")
 		}
 	}
 }
@@ -57,13 +68,6 @@ func relaxDecimal(n map[string]any) {
 	size := n["size"]
 	if n["scale"] != nil {
 		scale = integer(n["scale"])
-	}
-	// The library applies the logical type of a field to its type, or to a branch of its union.
-	branches, _ := n["type"].([]any)
-	for _, branch := range slices.Concat(branches, []any{n["type"]}) {
-		if inner, _ := branch.(map[string]any); inner["type"] == "fixed" {
-			size = inner["size"]
-		}
 	}
 	fits := size == nil || float64(precision) <= float64(8*integer(size)-1)*math.Log10(2)
 	if n["logicalType"] == "decimal" {

@@ -34,3 +34,18 @@ func TestOddRecordsSurviveEdits(t *testing.T) {
 	_, _, err = s.Edit(Part{}, was, []byte(`{"u":"x","d":9.8,"to":""}`))
 	wantError(t, err, "digits before the point")
 }
+
+func TestLogicalTypeOfAFieldIsIgnored(t *testing.T) {
+	s, _ := open(t, sr.Schema{Schema: `{"type":"record","name":"R","fields":[
+		{"name":"d","type":"bytes","logicalType":"decimal","precision":6,"scale":2},
+		{"name":"f","type":{"type":"fixed","name":"F","size":1},"logicalType":"decimal","precision":9},
+		{"name":"t","type":["null","long"],"logicalType":"timestamp-millis"},
+		{"name":"u","type":"string","logicalType":"uuid"}]}`})
+	const text, data = `{"d":"12","f":"a","t":5,"u":"x"}`, "\x00\x00\x00\x00\x01\x0412a\x02\x0a\x02x"
+	if got, err := s.Encode(Ref{ID: 1}, []byte(text)); string(got) != data {
+		t.Errorf("encoded %q, %v, want %q", got, err, data)
+	}
+	if got, _, err := s.Decode(nil, Part{}, []byte(data)); string(got) != text {
+		t.Errorf("decoded %s, %v, want %s", got, err, text)
+	}
+}

@@ -254,12 +254,13 @@ func BenchmarkDecodeAvro(b *testing.B) {
 // Scripts rely on the form of value_avro in downloads.
 func TestRawAvro(t *testing.T) {
 	s, _ := open(t, sr.Schema{Schema: `{"type":"record","name":"r","fields":[
-		{"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}},{"name":"n","type":["int","long"]}]}`})
-	data := []byte{0, 0, 0, 0, 1, 10, 2, 14}
+		{"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}},{"name":"n","type":["int","long"]},
+		{"name":"d","type":[{"type":"int","logicalType":"date"},{"type":"long","logicalType":"timestamp-millis"}]}]}`})
+	data := []byte{0, 0, 0, 0, 1, 10, 2, 14, 0, 6}
 	if decoded, _, err := s.Decode(nil, Part{}, data); err != nil || !strings.Contains(string(decoded), "1970-01-01") {
 		t.Fatalf("decoded %s, %v", decoded, err)
 	}
-	if got, want := string(s.RawAvro(Part{}, data)), `{"at":5,"n":7}`; got != want {
+	if got, want := string(s.RawAvro(Part{}, data)), `{"at":5,"n":7,"d":3}`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
