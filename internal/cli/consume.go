@@ -395,14 +395,14 @@ func (c *consumption) warnOfGaps(exhausted map[int32]query.Gap) {
 // fetchError adds to the error of a fetch where it has occurred.
 func (c *consumption) fetchError(e kgo.FetchError) error {
 	next, known := c.next[e.Partition]
+	cause := query.DecodeCause(e.Err)
 	switch {
 	case errors.Is(e.Err, kerr.OffsetOutOfRange):
 		return fmt.Errorf("topic %s partition %d: the records were deleted before they could be read (`ottla topic describe %s` shows the offset range)", c.topic, e.Partition, c.topic)
-	case known && errors.Is(e.Err, kerr.CorruptMessage): // The broker has found the damage, and not the client.
-	case !known, errors.As(e.Err, new(*kerr.Error)), connect.IsNoResponse(e.Err):
+	case !known, cause == nil:
 		return connect.TopicError(c.topic, e.Err)
 	}
-	return fmt.Errorf("topic %s: partition %d: the batch at offset %d is corrupt or cannot be decoded: %w", phrase.Typed(c.topic), e.Partition, next, e.Err)
+	return fmt.Errorf("topic %s: partition %d: the batch at offset %d is corrupt or cannot be decoded: %w", phrase.Typed(c.topic), e.Partition, next, cause)
 }
 
 // followNewPartitions starts to read the partitions that were added to a topic that is being followed.

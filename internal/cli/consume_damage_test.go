@@ -12,13 +12,18 @@ import (
 
 // damagedWorld writes the records a, b and c to a segment each, stops the broker, and damages the segment at base.
 func damagedWorld(t *testing.T, base int64, how datadriven.CmdArg) *world {
+	return damagedWorldWith(t, 600_000, base, how)
+}
+
+// damagedWorldWith is like damagedWorld, with that many spaces after each letter. A segment has 1 MiB.
+func damagedWorldWith(t *testing.T, spaces int, base int64, how datadriven.CmdArg) *world {
 	w := &world{t: t, fs: disk.NewMem()}
 	t.Cleanup(w.kill)
 	w.serve(&datadriven.TestData{})
 	b := recordsBroker{t, w.addr}
 	b.ok("", "topic create t --set segment.bytes=1048576")
 	for _, key := range []string{"a", "b", "c"} {
-		b.ok(key+strings.Repeat(" ", 600_000), "produce t")
+		b.ok(key+strings.Repeat(" ", spaces), "produce t")
 	}
 	b.must(w.node.Stop(t.Context()))
 	file := "data/t-0/" + logfile.SegmentName(base, logfile.LogSuffix)
@@ -46,6 +51,41 @@ func TestConsumeDamagedPartition(t *testing.T) {
 			code, out, errs := recordsBroker{t, w.addr}.run("", "consume t --timeout 30s "+c.flags)
 			if out = strings.Join(strings.Fields(out), ""); out != c.out || !strings.Contains(errs, c.errs) || (code == exitOK) != (c.errs == lost) {
 				t.Errorf("exit code %d, records %q: %s", code, out, errs)
+			}
+		})
+	}
+}
+
+// The batches of a, b and c have 69 bytes each, and arrive in one response.
+func TestConsumeStopsAtACorruptBatch(t *testing.T) {
+	t.Parallel()
+	const header, timestamp = "83", "99" // The broker finds the first, and the client the second.
+	const group = "partition 0: the next batch of group g is corrupt"
+	for _, c := range []struct{ at, flags, want string }{
+		{timestamp, "", "partition 0: the batch at offset 1 is corrupt"},
+		{timestamp, "--group g --from start", group},
+		{header, "--group g --from start", group},
+		{timestamp, "--share g", "failed to decode records"},
+		{header, "--share g", "CORRUPT_MESSAGE"},
+	} {
+		t.Run(c.at+c.flags, func(t *testing.T) {
+			t.Parallel()
+			w := damagedWorldWith(t, 0, 0, datadriven.CmdArg{Key: "at", Vals: []string{c.at}})
+			w.serve(&datadriven.TestData{})
+			b := recordsBroker{t, w.addr}
+			b.ok("", "group alter g --set share.auto.offset.reset=earliest")
+			code, out, errs := b.run("", "consume t --timeout 1m "+c.flags)
+			if code == exitOK || out != "a\n" || !strings.Contains(errs, c.want) {
+				t.Errorf("exit code %d, records %q: %s", code, out, errs)
+			}
+			if strings.Contains(errs, "SetOffsets") || strings.Contains(errs, "still waiting") {
+				t.Errorf("the message misleads: %s", errs)
+			}
+			if c.flags == "" {
+				return
+			}
+			if _, out, _ = b.run("", "consume t --timeout 1m "+c.flags); strings.Contains(out, "a") {
+				t.Errorf("the printed record was not committed: the next run prints %q", out)
 			}
 		})
 	}

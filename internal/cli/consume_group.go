@@ -15,6 +15,7 @@ import (
 	"ottla/internal/base/phrase"
 	"ottla/internal/cli/connect"
 	"ottla/internal/cli/exit"
+	"ottla/internal/client/query"
 )
 
 // groupCommitMax is how long the last commit and the farewell to the group may take.
@@ -123,15 +124,9 @@ func (c *consumption) pollGroup(ctx context.Context, client *kgo.Client) error {
 		} else if err := c.checkTopicID(ctx, client, fetches); err != nil {
 			return err
 		}
-		for _, e := range fetches.Errors() {
-			if joinsAgain(e.Err) {
-				continue
-			}
-			if errors.Is(e.Err, kerr.InconsistentGroupProtocol) {
-				return fmt.Errorf("group %s is of another type, or its members use another assignor (INCONSISTENT_GROUP_PROTOCOL); "+
-					"if `ottla group list` shows it as a share group, use --share instead of --group", phrase.Typed(c.flags.group))
-			}
-			return connect.BrokerError("topic "+phrase.Typed(c.topic), e.Err, "")
+		corrupt, err := c.groupErrors(fetches)
+		if err != nil {
+			return err
 		}
 		printed := c.starts.take()
 		for it := fetches.RecordIter(); !it.Done() && !done; {
@@ -146,6 +141,8 @@ func (c *consumption) pollGroup(ctx context.Context, client *kgo.Client) error {
 		}
 		if len(printed) == 0 && done {
 			return nil
+		} else if len(printed) == 0 && corrupt != nil {
+			return corrupt
 		} else if len(printed) == 0 {
 			continue
 		}
@@ -155,8 +152,30 @@ func (c *consumption) pollGroup(ctx context.Context, client *kgo.Client) error {
 		}
 		if done {
 			return nil
+		} else if corrupt != nil {
+			return corrupt
 		}
 	}
+}
+
+// groupErrors returns the errors of a poll that end the command. That of a corrupt batch is separate, because the
+// intact records before it must first be printed and committed.
+func (c *consumption) groupErrors(fetches kgo.Fetches) (corrupt, other error) {
+	topic, group := phrase.Typed(c.topic), phrase.Typed(c.flags.group)
+	for _, e := range fetches.Errors() {
+		switch cause := query.DecodeCause(e.Err); {
+		case cause != nil:
+			corrupt = fmt.Errorf("topic %s: partition %d: the next batch of group %s is corrupt or cannot be decoded "+
+				"(`ottla group describe` shows the offset): %w", topic, e.Partition, group, cause)
+		case joinsAgain(e.Err):
+		case errors.Is(e.Err, kerr.InconsistentGroupProtocol):
+			return nil, fmt.Errorf("group %s is of another type, or its members use another assignor (INCONSISTENT_GROUP_PROTOCOL); "+
+				"if `ottla group list` shows it as a share group, use --share instead of --group", group)
+		default:
+			return nil, connect.BrokerError("topic "+topic, e.Err, "")
+		}
+	}
+	return corrupt, nil
 }
 
 // commit commits the offsets of records. After an interruption, it makes one more attempt.

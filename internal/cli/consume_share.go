@@ -213,6 +213,9 @@ func endsShare(err error) bool {
 	if hasCode && !code.Retriable && !connect.IsTakeoverError(err) {
 		return true
 	}
+	if code == kerr.CorruptMessage {
+		return true // Kafka calls it retriable, but the data stays as it is.
+	}
 	return errors.Is(err, query.ErrUnreadable) || query.IsUnsupported(err) || connect.IsPermanent(err)
 }
 

@@ -1,12 +1,14 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -286,9 +288,21 @@ func (r *reader) deliver(
 	if read.Err != nil && next == c.next {
 		next = offsetAfter(p.RecordBatches, c.next)
 		r.problem(fmt.Errorf("partition %d, offsets %d to %d cannot be decoded and were skipped: %w",
-			c.partition, c.next, next-1, read.Err))
+			c.partition, c.next, next-1, cmp.Or(DecodeCause(read.Err), read.Err)))
 	}
 	c.next = next
+	return nil
+}
+
+// DecodeCause returns why a fetch has found a corrupt batch or one that cannot be decoded, or nil for any other error.
+// It omits the position, and franz-go's advice for programmers.
+func DecodeCause(err error) error {
+	switch {
+	case errors.Is(err, kerr.CorruptMessage):
+		return err
+	case err != nil && strings.Contains(err.Error(), "use SetOffsets to"): // The type of this error is not exported.
+		return errors.Unwrap(err)
+	}
 	return nil
 }
 

@@ -41,6 +41,7 @@ type ShareMember struct {
 	nextHeartbeat    time.Time
 	sessions         []*shareSession // the last one was used most recently
 	busy             bool            // the last call of Acquire returned records
+	unreadable       error           // wraps ErrUnreadable; Acquire returns it after the records that precede the batch
 }
 
 // ShareMember returns a member that joins its group at the first call of Acquire.
@@ -54,6 +55,9 @@ func (c *Client) ShareMember(group, topic string) *ShareMember {
 // The caller must accept or release all of them before the next call. A nil Delivery without an error means that no
 // assigned partition has a record available.
 func (m *ShareMember) Acquire(ctx context.Context, limit int32) (*Delivery, error) {
+	if m.unreadable != nil {
+		return nil, m.unreadable
+	}
 	if err := m.Heartbeat(ctx); err != nil {
 		return nil, err
 	}
@@ -74,8 +78,8 @@ func (m *ShareMember) Acquire(ctx context.Context, limit int32) (*Delivery, erro
 		m.busy = d != nil
 		if m.busy {
 			return d, nil // the error of another partition recurs
-		} else if errors.Is(err, ErrUnreadable) {
-			break
+		} else if m.unreadable != nil {
+			return nil, m.unreadable
 		}
 	}
 	return nil, failure

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -101,7 +102,7 @@ func (s *shareSession) acquire(ctx context.Context, limit int32, wait time.Durat
 			if p.ErrorCode != 0 {
 				err = &PartitionError{at, codeError(p.ErrorCode, p.ErrorMessage)}
 			} else if following, err := d.addAcquired(&p, gaps); err != nil {
-				return nil, &PartitionError{at, err}
+				s.member.unreadable = &PartitionError{at, err}
 			} else if following > 0 {
 				ahead = shareGap{p.Partition, int32(min(following, share.WindowMax))}
 			}
@@ -163,13 +164,15 @@ func (s *shareSession) fetch(ctx context.Context, limit int32, wait time.Duratio
 
 // addAcquired adds the acquired records of a partition to d, and the acquired offsets without a record to gaps. The
 // batches may also contain records that belong to other members. following is the number of offsets without a record
-// that the batches have directly after the acquired ones.
+// that the batches have directly after the acquired ones. If a batch cannot be decoded, it adds only what precedes it.
 func (d *Delivery) addAcquired(p *kmsg.ShareFetchResponseTopicPartition, gaps acks) (following int64, err error) {
 	opts := kgo.ProcessFetchPartitionOpts{Topic: d.session.member.topic, Partition: p.Partition}
 	fetched := &kmsg.FetchResponseTopicPartition{Partition: p.Partition, RecordBatches: p.Records}
 	decoded, end := kgo.ProcessFetchPartition(opts, fetched, d.session.decompressor, nil)
+	readable := int64(math.MaxInt64) // the last offset that can be a gap
 	if decoded.Err != nil {
-		return 0, fmt.Errorf("%w: %w", ErrUnreadable, decoded.Err)
+		readable = end - 1
+		err = fmt.Errorf("%w: %w", ErrUnreadable, cmp.Or(DecodeCause(decoded.Err), decoded.Err))
 	}
 	records := decoded.Records
 	for _, acquired := range p.AcquiredRecords {
@@ -181,13 +184,13 @@ func (d *Delivery) addAcquired(p *kmsg.ShareFetchResponseTopicPartition, gaps ac
 				next = r.Offset + 1
 			}
 		}
-		gaps.add(p.Partition, next, acquired.LastOffset, share.Gap)
+		gaps.add(p.Partition, next, min(acquired.LastOffset, readable), share.Gap)
 		following = end - acquired.LastOffset - 1
 		if len(records) > 0 {
 			following = records[0].Offset - acquired.LastOffset - 1
 		}
 	}
-	return following, nil
+	return following, err
 }
 
 func (s *shareSession) acknowledge(ctx context.Context, all acks) error {
