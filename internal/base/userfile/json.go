@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -81,6 +82,9 @@ func fieldName(path string) string {
 }
 
 func jsonKind(t reflect.Type) string {
+	if t == reflect.TypeFor[time.Time]() {
+		return "a time in double quotes"
+	}
 	switch t.Kind() {
 	case reflect.Struct, reflect.Map:
 		return "an object in { }"

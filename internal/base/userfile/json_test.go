@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestJSON(t *testing.T) {
@@ -23,10 +24,14 @@ func TestJSON(t *testing.T) {
 		"{\"items\": [\n{\"n\": \"secret\"}]}": `line 2, column 14: "n" has a string where a number without quotes is needed`,
 		"{\"items\": [{\"n\": 1.5}]}":          `"n" is out of range, or is not written as a whole number`,
 		"{\"items\": [{}, 7]}":                 `"items" has a number where an object in { } is needed`,
+		"{\"at\": 5}":                          `"at" has a number where a time in double quotes is needed`,
 		"[]":                                   "the text has a list where an object in { } is needed",
 		"secret,0,5":                           "line 1, column 1: invalid JSON: want { at the start",
 	} {
-		var into struct{ Items []struct{ N *int32 } }
+		var into struct {
+			Items []struct{ N *int32 }
+			At    time.Time
+		}
 		if got := fmt.Sprint(JSON([]byte(text), &into)); !strings.Contains(got, want) || strings.Contains(got, "secret") {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}

@@ -196,7 +196,7 @@ var goErrors = []struct {
 }{
 	{regexp.MustCompile(`: must be true or false$`), ": want true or false"},
 	// pflag says the same of a number that is out of range as of a word.
-	{regexp.MustCompile(`^(invalid argument "[-+]?\d+" .*): must be [a-z -]+ integer$`), "$1" + outOfRange},
+	{regexp.MustCompile(`^(invalid argument "[-+]?[1-9]\d*" .*): must be [a-z -]+ integer$`), "$1" + outOfRange},
 	{regexp.MustCompile(`: must be ([a-z -]+ integer|a number)$`), ": want a number"},
 	// The flags for lists return the errors of strconv.
 	{regexp.MustCompile(`: strconv\.\w+: parsing ".*": value out of range$`), outOfRange},
