@@ -48,10 +48,10 @@ func TestKillDuringSplit(t *testing.T) {
 				finished = v.Split(ctx, 6) == nil
 				kill(v)
 				f.verify()
-				v = f.open(number)
-				f.checkpoint(v)
-				if f.appendToAll(10); v.Share().Modulus != 6 {
-					f.split(v, 6)
+				next := f.open(number)
+				f.checkpoint(next)
+				if f.appendToAll(10); next.Share().Modulus != 6 {
+					f.split(next, 6)
 				}
 				<-time.After(2 * idleSweepWait)
 				f.verify()
