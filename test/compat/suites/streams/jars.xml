@@ -7,8 +7,8 @@
   <version>1</version>
   <packaging>pom</packaging>
   <properties>
-    <!-- Maven does not find kafka-streams-integration-tests in version 4.4.0. -->
-    <kafka.version>4.3.2</kafka.version>
+    <!-- Maven does not find kafka-streams-integration-tests in a later version. -->
+    <kafka.version>4.3.1</kafka.version>
   </properties>
   <dependencies>
     <dependency>
