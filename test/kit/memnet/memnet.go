@@ -16,8 +16,8 @@ import (
 )
 
 // Simulate runs test in a synctest bubble. Under the race detector it uses the real clock, because a bubble may
-// need the simulated mutexes of package iolock, which would hide races. The test must therefore pass on both clocks, and
-// cannot call synctest.Wait.
+// need the simulated mutexes of package iolock, which would hide races. The test must therefore pass on both clocks,
+// and cannot call synctest.Wait.
 func Simulate(t *testing.T, test func(*testing.T, *Network)) {
 	n := &Network{listeners: map[string]*listener{}}
 	if longtest.Race {
