@@ -27,6 +27,11 @@ type proposal struct {
 	selection migrate.Selection
 }
 
+// isSameSource reports whether a stored source gives its copies the same records and names as the proposal's.
+func (p *proposal) isSameSource(s migrate.Source) bool {
+	return s.ClusterID == p.source.ClusterID && s.Rename == p.source.Rename
+}
+
 type candidate struct {
 	topic  catalog.ImportedTopic
 	record migrate.Record // without Source
@@ -210,7 +215,7 @@ func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migr
 			return errors.New(existsBesideBackup)
 		case t.Import.Record == "" || c.State == migrate.Aborted:
 			return errors.New(migrate.Exists + "; leave it out, or save the records that only it has, and delete it here")
-		case sources[c.Source].ClusterID != p.source.ClusterID || sources[c.Source].Rename != p.source.Rename:
+		case !p.isSameSource(sources[c.Source]):
 			return errors.New(migrate.Exists + ", as a copy from another source")
 		case c.State == migrate.Stopped || c.isRecreated(source):
 			return fmt.Errorf("an earlier copy exists and cannot continue (%s); delete the topic here to copy it again", cmp.Or(c.Problem, recreated))

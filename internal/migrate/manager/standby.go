@@ -127,6 +127,10 @@ func (m *Manager) addToStandby(key string, p *proposal) error {
 	if !m.standbys.follows(key, p.selection) {
 		return errors.New("the topic was not added, because the standby has ended or changed")
 	}
+	m.adoptCopiesLocked(p)
+	if len(p.fresh) == 0 {
+		return nil
+	}
 	if err := m.createLocked(p.fresh, key, m.sources()[key]); err != nil { // The link may have an outdated rate.
 		return err
 	}

@@ -90,6 +90,7 @@ func (m *Manager) storeStart(j *job, p *proposal) error {
 	if err != nil {
 		return err
 	}
+	m.adoptCopiesLocked(p)
 	if len(p.fresh) > 0 {
 		if err := m.createLocked(p.fresh, key, p.source); err != nil {
 			return err
@@ -110,6 +111,27 @@ func (m *Manager) storeStart(j *job, p *proposal) error {
 		}
 	}
 	return nil
+}
+
+// adoptCopiesLocked treats a new topic of the proposal as running if its copy has started since. A proposal is made
+// without the lock, so a standby's follower or another start can be faster. Any other topic of that name remains new,
+// and createLocked rejects it.
+func (m *Manager) adoptCopiesLocked(p *proposal) {
+	sources := m.sources()
+	var fresh []candidate
+	for _, wanted := range p.fresh {
+		t, exists := m.opts.Catalog.Topic(wanted.topic.Name)
+		if exists {
+			c := decode(t)
+			sameTopic := p.isSameSource(sources[c.Source]) && c.SourceTopicID == wanted.record.SourceTopicID
+			if sameTopic && c.State == migrate.Copying {
+				p.running = append(p.running, c)
+				continue
+			}
+		}
+		fresh = append(fresh, wanted)
+	}
+	p.fresh = fresh
 }
 
 // createLocked creates the topics, and stores their source under key, in one step.
