@@ -139,13 +139,6 @@ func (c *consumption) pollGroup(ctx context.Context, client *kgo.Client) error {
 			done = c.printed == c.flags.count
 			c.active = time.Now()
 		}
-		if len(printed) == 0 && done {
-			return nil
-		} else if len(printed) == 0 && corrupt != nil {
-			return corrupt
-		} else if len(printed) == 0 {
-			continue
-		}
 		if err := c.commit(ctx, client, printed); err != nil {
 			return fmt.Errorf("group %s: failed to commit offsets, so the last printed records may be read again: %w", phrase.Typed(c.flags.group),
 				orReplaced(ctx, client, c.topic, err))
@@ -178,8 +171,11 @@ func (c *consumption) groupErrors(fetches kgo.Fetches) (corrupt, other error) {
 	return corrupt, nil
 }
 
-// commit commits the offsets of records. After an interruption, it makes one more attempt.
+// commit commits the offsets of records, if there are any. After an interruption, it makes one more attempt.
 func (c *consumption) commit(ctx context.Context, client *kgo.Client, records []*kgo.Record) error {
+	if len(records) == 0 {
+		return nil
+	}
 	c.flags.ForgetTakeover() // a consumer may outlive many takeovers
 	return c.flags.Repeat(ctx, func() error {
 		attempt, cancel := context.WithTimeout(context.WithoutCancel(ctx), groupCommitMax)
