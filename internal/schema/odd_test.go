@@ -35,6 +35,15 @@ func TestOddRecordsSurviveEdits(t *testing.T) {
 	wantError(t, err, "digits before the point")
 }
 
+func TestLogicalTypeOfAFieldThatDefinesAFixedApplies(t *testing.T) {
+	s, _ := open(t, sr.Schema{Schema: `{"type":"record","name":"R","fields":[
+		{"name":"f","type":"fixed","size":2,"logicalType":"decimal","precision":4,"scale":2}]}`})
+	const text, data = `{"f":2.58}`, "\x00\x00\x00\x00\x01\x01\x02"
+	if got, err := s.Encode(Ref{ID: 1}, []byte(text)); string(got) != data {
+		t.Errorf("encoded %q, %v, want %q", got, err, data)
+	}
+}
+
 func TestLogicalTypeOfAFieldIsIgnored(t *testing.T) {
 	s, _ := open(t, sr.Schema{Schema: `{"type":"record","name":"R","fields":[
 		{"name":"d","type":"bytes","logicalType":"decimal","precision":6,"scale":2},
