@@ -1,5 +1,5 @@
 # The oldest toolchains that the checks support, and their packages in conda-forge. Debian's are older. go.mod names the
-# version of Go. .ci/run and the scripts of test/compat source this file.
+# version of Go. .ci/run and the scripts of the checks source this file.
 declare -gA toolchains=(
   [javac]="openjdk 25" [mvn]="maven 3.10" [node]="nodejs 26" [python3]="python 3.15" [cargo]="rust 1.100" [gcc]="gcc 16"
 )
@@ -22,7 +22,7 @@ need_toolchain() { # COMMAND...
     dir=${XDG_CACHE_HOME:-$HOME/.cache}/ottla/$package-$version
     mkdir -p "${dir%/*}"
     # Lanes may need the same toolchain at once.
-    (flock 9 && install_toolchain "$dir" "$package>=$version") 9>"$dir.lock" >&2 || {
+    (flock 9 && install_from_conda "$dir" "$package>=$version") 9>"$dir.lock" >&2 || {
       echo "this check needs $package $version or later: install it, or micromamba, which then fetches it" >&2
       return 1
     }
@@ -30,9 +30,10 @@ need_toolchain() { # COMMAND...
   done
 }
 
-install_toolchain() { # DIRECTORY PACKAGE
+# install_from_conda installs packages into a directory, unless an earlier call has completed that.
+install_from_conda() { # DIRECTORY PACKAGE...
   [ ! -e "$1/installed" ] || return 0
   rm -rf "$1" &&
-    timeout 900 micromamba create -q -y -p "$1" --override-channels -c conda-forge "$2" &&
+    timeout 900 micromamba create -q -y -p "$1" --override-channels -c conda-forge "${@:2}" &&
     touch "$1/installed"
 }

@@ -22,7 +22,7 @@ import (
 
 const (
 	fakeGCSVersion = "v1.56.1"
-	// Earlier versions of Azurite ignore the start of a listing.
+	// Versions of Azurite before 3.37.0 ignore the start of a listing.
 	azuriteVersion = "3.38.0"
 
 	azureAccount, azureKey = "harness", "the key of an emulator"

@@ -52,6 +52,8 @@ if [ $# = 0 ]; then
   steps=(trial weeks who 4.4.0 2.3.1 ottla rollout replay start-4.4.0 story-4.4.0)
   [ -n "$quick" ] || steps=(trial weeks who 4.4.0 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla rollout slow suites line libraries diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.4.0} crash-{3.3.2,4.4.0} replay start-{2.6.3,3.9.1,4.4.0} story-{2.6.3,4.4.0} segments spare page)
 fi
+source "$root/.ci/toolchains.sh"
+[[ ! " ${steps[*]} " =~ \ (libraries|page)\  ]] || need_toolchain node gcc
 lanes=${LANES:-2}
 all=$(mktemp -d "${TMPDIR:-/tmp}/investigate.XXXXXX")
 to=${RESULTS:-/dev/null}

@@ -5,7 +5,7 @@ port=()
 connect_main=org.apache.kafka.connect.cli.ConnectDistributed
 
 # file_connector_jars replaces kafka_jars in scenarios with Kafka's file connectors. These have no jar for 4.4.0, and
-# those of 4.3.2 use a class that a worker of 4.4.0 lacks. So the worker is of 4.3.2 too.
+# a worker of 4.4.0 lacks a class that those of 4.3.1 use. So the worker is of their version, 4.3.2.
 file_connector_jars() {
   kafka_version=4.3.2
   kafka_libs=$cache/kafka-$kafka_version
