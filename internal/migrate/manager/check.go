@@ -251,8 +251,10 @@ func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migr
 			Record:    encode(record),
 		},
 	}
-	if err := m.opts.Catalog.CheckImport(topic); err != nil {
-		return err
+	rejected := m.opts.Catalog.CheckImport(topic)
+	_, appeared := m.opts.Catalog.Topic(name)
+	if rejected != nil && !appeared { // adoptCopiesLocked decides about a topic that was created during the check.
+		return rejected
 	}
 	for key, value := range configs {
 		label := name + ": " + key

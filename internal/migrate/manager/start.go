@@ -3,6 +3,7 @@ package manager
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -84,6 +85,14 @@ func (m *Manager) storeStart(j *job, p *proposal) error {
 	defer m.write.Unlock()
 	if j.isLate() { // The wait for the lock may have been long.
 		return errLate
+	}
+	selection, err := m.selectionFor(j, p.link)
+	if err != nil {
+		return err
+	}
+	if selection != p.selection { // Storing the outdated one could end a standby, or copy what was left out.
+		return errors.New("nothing was started, because another command has just changed the settings of this source's " +
+			"copies; repeat the command")
 	}
 	sources := m.sources()
 	key, err := keyFor(p, sources)

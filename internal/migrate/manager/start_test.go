@@ -51,6 +51,19 @@ func TestLaterOfTwoStartsSetsTheConnection(t *testing.T) {
 	})
 }
 
+func TestStartDoesNotEndAStandbyThatHasJustAppeared(t *testing.T) {
+	run(t, func(f *fixture) {
+		start := f.request(migrate.Start, "mail")
+		f.proposeStart(start)
+		f.startStandby("mail")
+		f.has(f.send(start, time.Minute).Error, "nothing was started", "repeat the command")
+		f.equal("[mail]", f.manager.copies().standbys().names())
+
+		f.do(migrate.Start, "mail")
+		f.equal("[mail]", f.manager.copies().standbys().names())
+	})
+}
+
 func TestStartRejectsAnotherTopicThatHasJustAppeared(t *testing.T) {
 	for name, appear := range map[string]func(*fixture){
 		"local topic": func(f *fixture) {
