@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -256,6 +257,7 @@ type consumption struct {
 	active  time.Time // when the last record was handled
 	listed  time.Time // when the partitions were last listed
 	starts  startOffsets
+	joining atomic.Bool // whether --idle-timeout still waits for the first assignment of the group
 
 	id         [16]byte  // of the topic at the start; zero if it has none
 	identified time.Time // when the id was last checked

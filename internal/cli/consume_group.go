@@ -51,6 +51,11 @@ func (f *consumeFlags) runGroup(cmd *cobra.Command, topic string, from origin) e
 		kgo.DisableAutoCommit(), kgo.FetchMaxWait(500 * time.Millisecond), connect.ReportOutages(cmd.ErrOrStderr())}
 	if f.script {
 		opts = append(opts, kgo.AdjustFetchOffsetsFn(c.resolveStarts))
+	} else if f.Given("idle-timeout") { // The timeout of Kafka's script includes the join.
+		c.joining.Store(true)
+		opts = append(opts, kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) {
+			c.joining.Store(false)
+		}))
 	}
 	client, err := f.dialReader(opts...)
 	if err != nil {
@@ -116,9 +121,19 @@ func (c *consumption) resolveStarts(ctx context.Context, assigned map[string]map
 }
 
 func (c *consumption) pollGroup(ctx context.Context, client *kgo.Client) error {
-	for c.active = time.Now(); ; {
+	began := time.Now()
+	joinMax := max(c.flags.idle, c.flags.Timeout)
+	for c.active = began; ; {
+		joining := c.joining.Load()
+		if joining && time.Since(began) >= joinMax {
+			return fmt.Errorf("group %s: failed to join within %s, so nothing was read; a longer --timeout waits for a "+
+				"slow rebalance", phrase.Typed(c.flags.group), joinMax)
+		}
 		fetches := c.fetch(ctx, client)
-		done := ctx.Err() != nil || fetches.Empty() && c.isIdle()
+		if joining {
+			c.active = time.Now() // An empty poll is no evidence yet that the group has nothing to read.
+		}
+		done := ctx.Err() != nil || fetches.Empty() && !joining && c.isIdle()
 		if done {
 			fetches = nil
 		} else if err := c.checkTopicID(ctx, client, fetches); err != nil {
