@@ -91,8 +91,7 @@ func (m *Manager) storeStart(j *job, p *proposal) error {
 		return err
 	}
 	if selection != p.selection { // Storing the outdated one could end a standby, or copy what was left out.
-		return errors.New("nothing was started, because another command has just changed the settings of this source's " +
-			"copies; repeat the command")
+		return errors.New("nothing was started, because another command has just changed the settings of this source's copies; repeat the command")
 	}
 	sources := m.sources()
 	key, err := keyFor(p, sources)
