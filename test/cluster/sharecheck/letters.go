@@ -44,7 +44,8 @@ func (l *load) interruptLetters(ctx context.Context, random *rand.Rand) {
 	wanted := false
 	until := time.Now()
 	for last := false; !last && timing.Sleep(ctx, step); {
-		if time.Now().After(until) {
+		expired := time.Now().After(until)
+		if expired {
 			pause := letterPause/2 + time.Duration(random.Int64N(int64(letterPause)))
 			wanted = !wanted
 			if wanted {
@@ -54,7 +55,9 @@ func (l *load) interruptLetters(ctx context.Context, random *rand.Rand) {
 		}
 		last = l.draining.Load()
 		next := last || l.needLetters.Load() || (wanted && !l.holdLetters)
-		if next == open && !last { // A request that has timed out may have closed the topic later.
+		// A request that has timed out can take effect after its successors, so even an unchanged state is sent again
+		// after each pause, and at the end.
+		if next == open && !expired && !last {
 			continue
 		}
 		if err := l.allowLetters(ctx, next); err != nil {
