@@ -182,7 +182,7 @@ func (x Actives) Compare(
 		// An open transaction that no coordinator knows always differs, so a.txn is not nil where the two agree.
 		a := cmp.Or(x.byProducer[d.ID], &Active{})
 		before := len(all)
-		if d.MarkedMillis, err = markedBefore(ctx, p, o, a.endedOn(place)); err != nil {
+		if d.MarkedMillis, err = a.markedBefore(ctx, p, o, a.endedOn(place)); err != nil {
 			return nil, nil, err
 		}
 		all = a.appendIfDifferent(all, d)
@@ -230,13 +230,15 @@ func (a *Active) appendIfDifferent(all []Difference, d Difference) []Difference 
 
 // markedBefore returns the time of the producer's last marker before an open transaction, as in txn.Trace.MarkedMillis.
 // end is the time of the decision whose marker that should be, or 0.
-func markedBefore(ctx context.Context, p *partition.Partition, o partition.OpenTransaction, end int64) (int64, error) {
+func (a *Active) markedBefore(
+	ctx context.Context, p *partition.Partition, o partition.OpenTransaction, end int64,
+) (int64, error) {
 	e, err := p.ProducerEntry(ctx, o.ProducerID)
 	if err != nil {
 		return txn.NeverMarked, err
 	}
 	if !e.Txn.Marked {
-		if forgotten, err := forgotMarker(ctx, p, o, end); forgotten || err != nil {
+		if forgotten, err := a.forgotMarker(ctx, p, o, end); forgotten || err != nil {
 			return txn.MarkUnknown, err
 		}
 		return txn.NeverMarked, nil
@@ -248,16 +250,36 @@ func markedBefore(ctx context.Context, p *partition.Partition, o partition.OpenT
 	return millis, err
 }
 
+// A partition may forget a producer that has paused for producer.id.expiration.ms. Neither a volume nor an export
+// records that setting, so these bounds stand in for it.
+const (
+	shortPauseMillis = 10 * 1000      // A shorter pause does not explain a missing marker.
+	longPauseMillis  = 10 * 60 * 1000 // A longer one does, without other evidence.
+)
+
 // forgotMarker is for a partition that knows no marker of a producer, although there was a decision at the time end. It
 // reports whether that has a harmless explanation.
-func forgotMarker(ctx context.Context, p *partition.Partition, o partition.OpenTransaction, end int64) (bool, error) {
-	if end <= createdMillis(p) { // The marker was deleted with a former topic of that name.
+func (a *Active) forgotMarker(
+	ctx context.Context, p *partition.Partition, o partition.OpenTransaction, end int64,
+) (bool, error) {
+	if end == 0 { // No marker is expected, and a.txn may be nil.
 		return true, nil
 	}
-	// If the sequence does not start at 0, the producer may have expired, or the topic's id may lack its time. The
-	// client's clock is then the only evidence that this transaction is newer than the decision.
+	pause := a.txn.StartMillis - end
+	formerTopic := end <= createdMillis(p) // The marker was deleted with a former topic of that name.
+	if formerTopic || pause > longPauseMillis {
+		return true, nil
+	}
 	first, found, err := p.FirstBatch(ctx, o)
-	return found && first.BaseSequence > 0 && first.MaxTimestamp > end, err
+	if !found { // The place of the marker is deleted too.
+		return true, err
+	}
+	// If the marker is lost, the first batch is older than the decision. Only the client's clock can show that it is
+	// newer, and that clock may be ahead. So it counts only with a second sign: a sequence that continues batches which
+	// the partition lacks, or a pause that both clocks show.
+	clientPause := first.MaxTimestamp - end
+	continues := first.BaseSequence > 0 && clientPause > 0
+	return continues || min(pause, clientPause) > shortPauseMillis, nil
 }
 
 // createdMillis returns when the controller created the topic of p, or math.MinInt64 if that is unknown.

@@ -6,11 +6,8 @@ package txn
 // The values of Trace.MarkedMillis that are not times.
 const (
 	NeverMarked int64 = 0  // the partition has seen no marker of the producer
-	MarkUnknown int64 = -1 // the marker is deleted, or was not searched for
+	MarkUnknown int64 = -1 // the marker is deleted or forgotten, or was not searched for
 )
-
-// rememberedMillis is how long a partition can be trusted to remember an idle producer.
-const rememberedMillis = 10 * 60 * 1000
 
 // Trace is the state of a producer on one partition.
 type Trace struct {
@@ -54,8 +51,6 @@ func (t *Txn) Disagrees(p Partition, trace Trace, endedMillis int64) Disagreemen
 	case t.Version < VersionBumps && trace.MarkedMillis > t.StartMillis: // the open transaction is a later one
 		return DecisionLost
 	case endedMillis == 0 || trace.MarkedMillis == MarkUnknown: // There is nothing to compare.
-		return ""
-	case trace.MarkedMillis == NeverMarked && t.StartMillis-endedMillis > rememberedMillis: // It may be forgotten.
 		return ""
 	case endedMillis > trace.MarkedMillis: // The partition lacks the marker of the earlier decision.
 		return MarkerLost

@@ -30,7 +30,6 @@ func TestDisagrees(t *testing.T) {
 		"previous one is not marked": {state(Ongoing, 3, 0, p), open(start - 9), start - 5, MarkerLost},
 		"first marker is lost":       {state(PrepareCommit, 3, 0, p), open(NeverMarked), start - 5, MarkerLost},
 		"marker is deleted":          {state(Ongoing, 3, 0, p), open(MarkUnknown), start - 5, ""},
-		"producer has expired":       {state(Ongoing, 3, 0, p), open(NeverMarked), 1, ""},
 		"next one has started":       {state(PrepareAbort, 3, 0, p), open(start + 5), 0, DecisionLost},
 		"no batch yet":               {state(Ongoing, 3, 0, p), closed(3, start), 0, ""},
 		"marked before the others":   {state(PrepareCommit, 3, 0, p), closed(3, start+5), 0, ""},

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"ottla/internal/cluster/logdb"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/coordination/txn"
 	"ottla/internal/node"
 	"ottla/internal/sim/fixture"
 	"ottla/internal/sim/ledger"
@@ -355,6 +357,76 @@ func (x *lossTrial) writeOldEvent(k *ledger.Client, p ledger.Place) {
 	x.must("write", k.Send([]ledger.Batch{k.BatchWith(r)}))
 }
 
+// deleteAllRecords empties a partition, after the markers in flight have arrived.
+func deleteAllRecords(k *ledger.Client, p ledger.Place) {
+	world.Elapse(time.Second)
+	k.Must(p.Route(), &kmsg.DeleteRecordsRequest{
+		TimeoutMillis: 5000,
+		Topics: []kmsg.DeleteRecordsRequestTopic{{
+			Topic:      p.Topic.Name,
+			Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: p.Index, Offset: -1}},
+		}},
+	})
+}
+
+// TestForgottenProducerIsNoLoss has a partition that has forgotten a producer's only marker, after a short expiration.
+func TestForgottenProducerIsNoLoss(t *testing.T) {
+	withLossTrial(t, 1, func(t *testing.T, x *lossTrial) {
+		k := x.Transactional("app", 1)
+		place := x.placeIn(1)
+		x.must("initialize a producer", k.Init())
+		x.must("add the partition", k.Register(place))
+		x.must("abort", k.End(ledger.FateAborted))
+		deleteAllRecords(k, place)
+		x.C.Within(8*time.Minute, "the producer's expiration", func() error {
+			if count, _ := x.C.Scrape().Sum("ottla_producer_forgotten_total"); count == 0 {
+				world.Elapse(10 * time.Second)
+				return errors.New("no producer is forgotten")
+			}
+			return nil
+		})
+		world.Elapse(2 * time.Minute) // for the checkpoint, before which the store still has the producer
+		x.must("write", k.Write(place, 1))
+		for _, when := range []string{"before", "after"} {
+			world.Elapse(bundledAfter)
+			if found := x.compare(); len(found.Differences) > 0 {
+				t.Errorf("the volumes differ %s the deletion of the open transaction's batch: %v", when, found.Differences)
+			}
+			deleteAllRecords(k, place)
+		}
+	}, "producer.id.expiration.ms=30000", world.MetricsSetting)
+}
+
+// TestFailoverLosesFirstMarker has a partition that knows no marker of the producer, like one that has forgotten it.
+// Neither a pause nor a client's wrong clock hides the loss.
+func TestFailoverLosesFirstMarker(t *testing.T) {
+	for name, c := range map[string]struct{ pause, ahead time.Duration }{
+		"pause":       {pause: 12 * time.Second},
+		"wrong clock": {ahead: time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLossTrial(t, 1, func(t *testing.T, x *lossTrial) {
+				k := x.appIn(0, 1)
+				x.createPlainAgain(k)
+				place := x.placeIn(1)
+				k.Sequences[place] = 0
+				x.must("add the partition", k.Register(place))
+				r := x.Add(place, k.Pid, k.Txn)
+				r.Timestamp = r.Timestamp.Add(c.ahead)
+				x.must("write", k.Send([]ledger.Batch{k.BatchWith(r)}))
+				x.failOver(func() { x.must("abort", k.End(ledger.FateAborted)) }, x.ownerOf(1))
+				world.Elapse(c.pause)
+				x.must("add the partition again", k.Register(place))
+				world.Elapse(bundledAfter)
+				found := x.compare().Differences
+				if len(found) != 1 || !strings.HasSuffix(found[0].Text, string(txn.MarkerLost)) {
+					t.Errorf("the differences are %v, want the lost marker", found)
+				}
+			})
+		})
+	}
+}
+
 // TestLossAfterMarkerIsDeleted loses the start of a transaction. The last decision that its coordinator has is the
 // commit of the one before, whose marker was deleted with its topic or with its records.
 func TestLossAfterMarkerIsDeleted(t *testing.T) {
@@ -368,14 +440,7 @@ func TestLossAfterMarkerIsDeleted(t *testing.T) {
 				}
 				place := x.placeIn(0)
 				if deleted == "records" {
-					world.Elapse(time.Second)
-					k.Must(place.Route(), &kmsg.DeleteRecordsRequest{
-						TimeoutMillis: 5000,
-						Topics: []kmsg.DeleteRecordsRequestTopic{{
-							Topic:      "plain",
-							Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: place.Index, Offset: -1}},
-						}},
-					})
+					deleteAllRecords(k, place)
 				}
 				x.failOver(func() { x.writeOldEvent(k, place) }, x.ownerOf(1))
 				x.awaitLog(volume.ErrDoubtful.Error())

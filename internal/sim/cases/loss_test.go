@@ -37,10 +37,10 @@ type lossTrial struct {
 	limits sync.Map
 }
 
-func withLossTrial(t *testing.T, seed uint64, test func(t *testing.T, x *lossTrial)) {
+func withLossTrial(t *testing.T, seed uint64, test func(t *testing.T, x *lossTrial), more ...string) {
 	db := logdb.NewMem()
 	settings := []string{"store.volumes=2", "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2"}
-	o := world.Options{Brokers: 2, Latency: world.LikeS3, Seed: seed, Database: db, Settings: settings}
+	o := world.Options{Brokers: 2, Latency: world.LikeS3, Seed: seed, Database: db, Settings: append(settings, more...)}
 	world.Simulate(t, o, func(t *testing.T, c *world.Cluster) {
 		x := &lossTrial{Ledger: &ledger.Ledger{C: c}, db: db, plain: &ledger.Topic{Name: "plain", Partitions: 4}}
 		c.OnStore(x.refuseHeld)
