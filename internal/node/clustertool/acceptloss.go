@@ -22,7 +22,7 @@ func AcceptLoss(ctx context.Context, o MoveOptions) (Moved, error) {
 	case m.plan.Level < versions.LogSwitch.Level() && !slices.ContainsFunc(m.volumes, storedVolume.inDatabase):
 		return result, fmt.Errorf("%s has never used a database, so there is no loss to accept; omit --accept-loss", o.Location)
 	case o.Database == nil && len(m.plan.Lost) > 0 && !o.WithoutDatabase:
-		return result, m.lostErr
+		return result, ErrNoDatabase
 	}
 	needed, err := m.planRepair(ctx)
 	if err != nil {

@@ -168,7 +168,7 @@ func (v storedVolume) checkRows(
 // lostRows is the result of findLostRows. See MovePlan for the lists.
 type lostRows struct {
 	lost, unproven []uint32
-	first          error // the ErrRowsLost of the first volume in lost
+	causes         []error // the ErrRowsLost of each volume in lost
 }
 
 // findLostRows returns the volumes whose rows db lacks, or may lack.
@@ -190,7 +190,7 @@ func findLostRows(
 		}
 		if errors.Is(err, ErrRowsLost) {
 			found.lost = append(found.lost, all[i].Number)
-			found.first = cmp.Or(found.first, err)
+			found.causes = append(found.causes, err)
 		} else if err != nil {
 			return lostRows{}, err
 		}
@@ -316,7 +316,7 @@ func (s *ClusterStatus) CheckDatabase(ctx context.Context, location string, db D
 		s.Log.HiddenTimeline = s.Log.HiddenTimeline || HidesTimeline(server)
 		found, err := findLostRows(ctx, store, db, all)
 		// The rows of a live owner are missing in a copy, but that is no reason to accept a loss.
-		problem = cmp.Or(s.checkSameServer(server), errors.Join(found.first, err))
+		problem = cmp.Or(s.checkSameServer(server), errors.Join(cmp.Or(found.causes...), err))
 	}
 	if problem == nil && !all[0].inDatabase() && all[0].last.Level < versions.LogSwitch.Level() {
 		problem = errors.New("the log is not moved, so brokers with store.log do not start; see `ottla cluster upgrade --help`")

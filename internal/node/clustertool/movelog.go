@@ -90,7 +90,7 @@ type move struct {
 	store   *objects.Observer
 	volumes []storedVolume
 	plan    MovePlan
-	lostErr error // the details of the first volume in plan.Lost
+	causes  []error // why each volume is in plan.Lost
 }
 
 // start reads the store, and verifies the database.
@@ -117,7 +117,7 @@ func (o MoveOptions) start(ctx context.Context) (m move, err error) {
 		for _, v := range m.volumes {
 			if v.inDatabase() {
 				m.plan.Lost = append(m.plan.Lost, v.Number)
-				m.lostErr = ErrNoDatabase
+				m.causes = append(m.causes, ErrNoDatabase)
 			}
 		}
 		return m, nil
@@ -129,7 +129,7 @@ func (o MoveOptions) start(ctx context.Context) (m move, err error) {
 		found, err = findLostRows(ctx, m.store, o.Database, m.volumes)
 		m.plan.Lost = found.lost
 		m.plan.Unproven = found.unproven
-		m.lostErr = found.first
+		m.causes = found.causes
 	}
 	if err != nil {
 		return m, fmt.Errorf("%w; nothing was changed", err)
@@ -233,8 +233,8 @@ func MoveLog(ctx context.Context, o MoveOptions) (Moved, error) {
 		return result, err
 	case m.plan.Level >= versions.LogSwitch.Level():
 		return m.complete(ctx)
-	case m.lostErr != nil:
-		return result, fmt.Errorf("%w\nNothing was changed. To change to another database, run `ottla cluster upgrade` first", m.lostErr)
+	case len(m.causes) > 0:
+		return result, fmt.Errorf("%w\nNothing was changed. To change to another database, run `ottla cluster upgrade` first", m.causes[0])
 	case len(notMoved(m.volumes)) == 0:
 		return result, nil
 	}
@@ -262,8 +262,9 @@ func (m *move) complete(ctx context.Context) (Moved, error) {
 	}
 	result.Tails = tails
 	var lostErr error
-	if AnyTailIs(tails, Missing) || AnyTailIs(tails, Refused) {
-		lostErr = m.lostErr
+	// The rows of a volume with a running owner are not lost, so the error must be that of another.
+	if i := slices.IndexFunc(tails, func(t Tail) bool { return t.State == Missing || t.State == Refused }); i >= 0 {
+		lostErr = m.causes[slices.Index(m.plan.Lost, tails[i].Number)]
 	}
 	if !AnyTailIs(tails, Unsaved) {
 		return result, lostErr
@@ -292,29 +293,38 @@ func (m *move) complete(ctx context.Context) (Moved, error) {
 const ownerPollsMax = 3
 
 // awaitOwners returns the brokers, and the state of each tail. A heartbeat omits a volume during a split or a takeover,
-// so it polls again while brokers run and a tail seems to have no owner.
+// so it polls again while brokers run and a tail seems to have no owner. While they run, an owner counts from any poll,
+// because a growth splits one volume after another.
 func (m *move) awaitOwners(ctx context.Context) (s ClusterStatus, tails []Tail, err error) {
-	for range ownerPollsMax {
+	tails = make([]Tail, len(m.volumes))
+	for poll := range ownerPollsMax {
 		s = ClusterStatus{}
-		tails = nil
 		if slices.ContainsFunc(m.volumes, storedVolume.inDatabase) {
 			if err := s.pollBrokers(ctx, m.store, nil); err != nil {
 				return s, nil, err
 			}
 		}
-		for _, v := range m.volumes {
+		brokersRun := slices.ContainsFunc(s.Brokers, func(b BrokerStatus) bool { return b.Lives })
+		for i, v := range m.volumes {
+			if poll > 0 && brokersRun && !tails[i].lacksOwner() {
+				continue
+			}
 			state, err := m.tailState(ctx, &s, v)
 			if err != nil {
 				return s, nil, err
 			}
-			tails = append(tails, Tail{Number: v.Number, State: state})
+			tails[i] = Tail{Number: v.Number, State: state}
 		}
-		brokersRun := slices.ContainsFunc(s.Brokers, func(b BrokerStatus) bool { return b.Lives })
-		if !brokersRun || !AnyTailIs(tails, Unsaved) {
+		if !brokersRun || !slices.ContainsFunc(tails, Tail.lacksOwner) {
 			break
 		}
 	}
 	return s, tails, nil
+}
+
+// lacksOwner reports whether the tail is open, and no running broker was seen to own it.
+func (t Tail) lacksOwner() bool {
+	return t.State == Unsaved || t.State == Missing || t.State == Refused
 }
 
 // tailState returns where the newest commits of a volume are. s must have been polled after v was read.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ottla/internal/base/longtest"
+	"ottla/internal/cluster/logdb"
 	"ottla/internal/node/clustertool"
 	"ottla/internal/sim/world"
 )
@@ -32,25 +33,33 @@ func TestMoveLogWhileOwnersStop(t *testing.T) {
 	runHistory(t, plan, newTally())
 }
 
-// TestMoveLogWhileClusterGrows tests the database again and again while volumes are split. For a moment no heartbeat
-// lists such a volume, which is no reason to stop the brokers.
+// TestMoveLogWhileClusterGrows tests the database and a promoted replica again and again while volumes are split. For a
+// moment no heartbeat lists such a volume, which is no reason to stop the brokers.
 func TestMoveLogWhileClusterGrows(t *testing.T) {
 	longtest.Slow(t)
 	test := historyStep{"test a database", byOperator, 1, func(h *simHistory, _ *rand.Rand) bool {
 		logger := slog.New(slog.DiscardHandler)
-		db, err := h.openDatabase(h.serverOf(h.C.O.Database).url, logger)
-		if err != nil {
-			h.t.Fatal(err)
+		replica := h.C.O.Database.Clone()
+		replica.Promote()
+		var servers []clustertool.Database
+		for _, server := range []*logdb.Mem{h.C.O.Database, replica} {
+			db, err := h.openDatabase(h.serverOf(server).url, logger)
+			if err != nil {
+				h.t.Fatal(err)
+			}
+			servers = append(servers, db)
 		}
-		o := clustertool.MoveOptions{Location: h.C.Location, Database: db, FS: h.laptop, Logger: logger}
 		h.startGrowth(historyVolumes)
 		var commands sync.WaitGroup
 		for range 24 {
-			commands.Go(func() {
-				if moved, err := clustertool.MoveLog(h.t.Context(), o); err != nil {
-					h.t.Errorf("move-log has found %v, and failed: %v", moved.Tails, err)
-				}
-			})
+			for i, db := range servers {
+				o := clustertool.MoveOptions{Location: h.C.Location, Database: db, FS: h.laptop, Logger: logger}
+				commands.Go(func() {
+					if moved, err := clustertool.MoveLog(h.t.Context(), o); err != nil {
+						h.t.Errorf("move-log has found %v on server %d, and failed: %v", moved.Tails, i, err)
+					}
+				})
+			}
 			world.Elapse(250 * time.Millisecond)
 		}
 		commands.Wait()
