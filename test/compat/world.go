@@ -317,6 +317,8 @@ func (s *suite) startTrickle(ctx context.Context, acts []*act, gap time.Duration
 
 func (s *suite) runTrickle(ctx context.Context, acts []*act, t *trickle) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(s.broker.bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		// The broker may be killed during the first request of a connection.
+		kgo.AlwaysRetryEOF(),
 		kgo.ProducerBatchCompression(kgo.NoCompression())) // not every client has every codec by default
 	if err != nil {
 		return err
