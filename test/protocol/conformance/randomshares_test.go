@@ -65,6 +65,11 @@ func (p *pair) runRandomShares(ctx context.Context, r *rand.Rand) error {
 			command, held = randomAcknowledgement(r, held)
 		}
 		out, err := p.request(ctx, command)
+		if err == nil && out[1] == "ok" && acquiredPattern.MatchString(out[0]) {
+			// Kafka omits a partition while another fetch holds its lock, and wait=0 leaves no time for the release.
+			// An empty response has changed nothing, so the next one must be equal to Ottla's.
+			out[1], err = p.scripts[1].runLine(ctx, command+" until=acquired")
+		}
 		if err != nil {
 			return err
 		}
