@@ -324,7 +324,7 @@ func TestFailoverAfterTopicIsCreatedAgain(t *testing.T) {
 		k := x.appIn(0, 1)
 		x.createPlainAgain(k)
 		for index := range int32(2) {
-			x.writeOldEvent(k, ledger.Place{Topic: x.plain, Index: index})
+			x.writeWithOffset(k, ledger.Place{Topic: x.plain, Index: index}, oldEvent)
 		}
 		world.Elapse(time.Second)
 		if found := x.compare(); len(found.Differences) > 0 {
@@ -349,11 +349,14 @@ func (x *lossTrial) createPlainAgain(k *ledger.Client) {
 	world.Elapse(time.Second)
 }
 
-// writeOldEvent writes a record with the time of an earlier event, as a stream processor does.
-func (x *lossTrial) writeOldEvent(k *ledger.Client, p ledger.Place) {
+// oldEvent is the offset of a record that has the time of an earlier event, as those of a stream processor do.
+const oldEvent = -time.Hour
+
+// writeWithOffset writes a record whose timestamp differs from the broker's clock by offset.
+func (x *lossTrial) writeWithOffset(k *ledger.Client, p ledger.Place, offset time.Duration) {
 	x.must("add the partition", k.Register(p))
 	r := x.Add(p, k.Pid, k.Txn)
-	r.Timestamp = r.Timestamp.Add(-time.Hour)
+	r.Timestamp = r.Timestamp.Add(offset)
 	x.must("write", k.Send([]ledger.Batch{k.BatchWith(r)}))
 }
 
@@ -370,31 +373,44 @@ func deleteAllRecords(k *ledger.Client, p ledger.Place) {
 }
 
 // TestForgottenProducerIsNoLoss has a partition that has forgotten a producer's only marker, after a short expiration.
+// If the next record has an old timestamp, only the coordinator's clock shows the pause, which must then be long.
 func TestForgottenProducerIsNoLoss(t *testing.T) {
-	withLossTrial(t, 1, func(t *testing.T, x *lossTrial) {
-		k := x.Transactional("app", 1)
-		place := x.placeIn(1)
-		x.must("initialize a producer", k.Init())
-		x.must("add the partition", k.Register(place))
-		x.must("abort", k.End(ledger.FateAborted))
-		deleteAllRecords(k, place)
-		x.C.Within(8*time.Minute, "the producer's expiration", func() error {
-			if count, _ := x.C.Scrape().Sum("ottla_producer_forgotten_total"); count == 0 {
-				world.Elapse(10 * time.Second)
-				return errors.New("no producer is forgotten")
-			}
-			return nil
+	for name, c := range map[string]struct{ pause, offset time.Duration }{
+		// Each pause includes a checkpoint, before which the store still has the producer.
+		"recent event": {pause: 2 * time.Minute},
+		"old event":    {pause: 11 * time.Minute, offset: oldEvent},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLossTrial(t, 1, func(t *testing.T, x *lossTrial) {
+				k, place := x.Transactional("app", 1), x.placeIn(1)
+				x.must("initialize a producer", k.Init())
+				x.must("add the partition", k.Register(place))
+				x.must("abort", k.End(ledger.FateAborted))
+				deleteAllRecords(k, place)
+				x.awaitForgottenProducer()
+				world.Elapse(c.pause)
+				k.Close() // The broker closes a connection that is idle for that long.
+				x.writeWithOffset(k, place, c.offset)
+				for _, when := range []string{"before", "after"} {
+					world.Elapse(bundledAfter)
+					if found := x.compare().Differences; len(found) > 0 {
+						t.Errorf("the volumes differ %s the deletion of the open transaction's batch: %v", when, found)
+					}
+					deleteAllRecords(k, place)
+				}
+			}, "producer.id.expiration.ms=30000", world.MetricsSetting)
 		})
-		world.Elapse(2 * time.Minute) // for the checkpoint, before which the store still has the producer
-		x.must("write", k.Write(place, 1))
-		for _, when := range []string{"before", "after"} {
-			world.Elapse(bundledAfter)
-			if found := x.compare(); len(found.Differences) > 0 {
-				t.Errorf("the volumes differ %s the deletion of the open transaction's batch: %v", when, found.Differences)
-			}
-			deleteAllRecords(k, place)
+	}
+}
+
+func (x *lossTrial) awaitForgottenProducer() {
+	x.C.Within(8*time.Minute, "the producer's expiration", func() error {
+		if count, _ := x.C.Scrape().Sum("ottla_producer_forgotten_total"); count == 0 {
+			world.Elapse(10 * time.Second)
+			return errors.New("no producer is forgotten")
 		}
-	}, "producer.id.expiration.ms=30000", world.MetricsSetting)
+		return nil
+	})
 }
 
 // TestFailoverLosesFirstMarker has a partition that knows no marker of the producer, like one that has forgotten it.
@@ -410,10 +426,7 @@ func TestFailoverLosesFirstMarker(t *testing.T) {
 				x.createPlainAgain(k)
 				place := x.placeIn(1)
 				k.Sequences[place] = 0
-				x.must("add the partition", k.Register(place))
-				r := x.Add(place, k.Pid, k.Txn)
-				r.Timestamp = r.Timestamp.Add(c.ahead)
-				x.must("write", k.Send([]ledger.Batch{k.BatchWith(r)}))
+				x.writeWithOffset(k, place, c.ahead)
 				x.failOver(func() { x.must("abort", k.End(ledger.FateAborted)) }, x.ownerOf(1))
 				world.Elapse(c.pause)
 				x.must("add the partition again", k.Register(place))
@@ -442,7 +455,7 @@ func TestLossAfterMarkerIsDeleted(t *testing.T) {
 				if deleted == "records" {
 					deleteAllRecords(k, place)
 				}
-				x.failOver(func() { x.writeOldEvent(k, place) }, x.ownerOf(1))
+				x.failOver(func() { x.writeWithOffset(k, place, oldEvent) }, x.ownerOf(1))
 				x.awaitLog(volume.ErrDoubtful.Error())
 				x.stopAll()
 				x.restart()
