@@ -3,12 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-const leftOpenMax = time.Minute
+// leftOpenMax is the timeout of a transaction that the tools inspect. It must outlast a check, which may spend most of
+// its time in the queue of the JVM that runs all tools.
+const leftOpenMax = 2 * checkMax
 
 // transactionTools uses kafka-transactions to inspect a committed and an open transaction, and to abort the open one.
 func (s *suite) transactionTools(ctx context.Context) {
