@@ -1,12 +1,35 @@
 package console_test
 
 import (
+	"html"
 	"net/http"
+	"regexp"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 )
+
+// schemaLinks returns the links from a topic's page to the schemas of its "keys" and "values". The page waits only
+// briefly for the registry, so it is reloaded if that wait has ended. Any other failure of the lookup fails the test.
+func (s *site) schemaLinks(topic string) map[string]string {
+	s.t.Helper()
+	path, end := "/topic?name="+topic, time.Now().Add(time.Minute)
+	page := s.body(http.StatusOK, path, nil)
+	for strings.Contains(page, "context deadline exceeded") && time.Now().Before(end) {
+		page = s.body(http.StatusOK, path, nil)
+	}
+	if strings.Contains(page, "schemas are unknown") {
+		s.t.Fatalf("%s does not know the schemas: %.3000s", path, textOf(page))
+	}
+	links := map[string]string{}
+	for _, found := range regexp.MustCompile(`href="([^"]*)">Schema of its (\w+)`).FindAllStringSubmatch(page, -1) {
+		links[found[2]] = html.UnescapeString(found[1])
+	}
+	return links
+}
 
 func TestBuiltInRegistry(t *testing.T) {
 	t.Parallel()
@@ -19,9 +42,14 @@ func TestBuiltInRegistry(t *testing.T) {
 	}
 	s.topic("mine", 1, kgo.SliceRecord([]byte{0, 0, 0, 0, 1, 14}))
 	s.topic("orders", 1)
-	s.get("/topic?name=mine", "not Schema of", "not schemas are unknown")
-	s.get("/topic?name=orders", "not Schema of its keys")
-	s.get(s.attribute("/topic?name=orders", `href="([^"]*)">Schema of its values`), "orders-value", `"name": "fresh"`)
+	if links := s.schemaLinks("mine"); len(links) > 0 {
+		t.Errorf("a topic without schemas has the links %v", links)
+	}
+	links := s.schemaLinks("orders")
+	if len(links) != 1 || links["values"] == "" {
+		t.Fatalf("the links are %v, want only one for the values", links)
+	}
+	s.get(links["values"], "orders-value", `"name": "fresh"`)
 	s.get("/subjects", "Schemas", "orders-value AVRO 2 2")
 	s.get("/subject?name=orders-value", "Compatibility BACKWARD", "Changes from version 1 to version 2", `- "name": "old",`, `+ "name": "fresh",`)
 	s.get("/subject?name=orders-value&version=1", `"name": "old"`, "not Changes from")
