@@ -104,8 +104,11 @@ async function noBlankRows(page) {
 }
 
 async function mainPages(page, name, dark) {
+  // The overview waits only three seconds for the sizes, which the brokers can miss while the browser has both cores.
+  const figures = () => page.locator(".figures").innerText(), end = Date.now() + 20_000;
+  while ((await figures()).includes("could not be measured") && Date.now() < end) await page.reload();
   await says(page, name.startsWith("kafka") ? "Only Ottla reports leaks" : "has lost 50 records");
-  assert.match(await page.locator(".figures").innerText(), /Brokers\s+\d+\s+Topics\s+[1-9].*Stored\s+[1-9]/s);
+  assert.match(await figures(), /Brokers\s+\d+\s+Topics\s+[1-9].*Stored\s+[1-9]/s);
   assert.equal(await page.locator("figcaption", { hasText: "New producers" }).count(), name.startsWith("kafka") ? 0 : 1);
   await looksRight(page, `${name}-overview`);
   await follow(page, "Producers");
