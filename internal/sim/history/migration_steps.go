@@ -109,8 +109,12 @@ func (m *move) takeOneOf(steps []plannedStep) {
 	}
 }
 
-// loseLink separates the sites, while the applications and the operator continue to work on the source.
+// loseLink separates the sites, while the applications and the operator continue to work on the source. That is
+// harmful if the source may meanwhile remove records or tombstones that the copy lacks.
 func (m *move) loseLink() {
+	if !m.mayHarm && m.sourceLosesRecords() {
+		return
+	}
 	outage := oneOf(m.random, 5*time.Second, 80*time.Second)
 	m.say("a producer writes to all topics, and continues while the target cannot reach the source for %v", outage)
 	m.writeToAllTopics(m.random)
@@ -120,9 +124,11 @@ func (m *move) loseLink() {
 	world.Elapse(outage)
 	m.administerSource()
 	m.target.c.CutSources(false)
-	// The source may have removed records or tombstones that the copy lacks.
-	lossy := slices.ContainsFunc(m.topics, func(t *ledger.Topic) bool { return losesRecords(m.Ledger, t) })
-	m.harmed = m.harmed || lossy
+	m.harmed = m.harmed || m.sourceLosesRecords() // The operator may have shortened a retention.
+}
+
+func (m *move) sourceLosesRecords() bool {
+	return slices.ContainsFunc(m.topics, func(t *ledger.Topic) bool { return losesRecords(m.Ledger, t) })
 }
 
 func pickFrom[T any](m *move, from []T) T { return from[m.random.IntN(len(from))] }

@@ -9,7 +9,9 @@ import (
 func TestCutOverProvesItself(t *testing.T) {
 	longtest.Slow(t)
 	features := []string{"migration", "transactions", "groups", "partitions", "settings", "record deletions"}
-	total := runSetting(t, historySetting{always: features, only: true, steps: 30}, 8, 100)
+	// The shares below need about 200 moves. With 60, chance alone moves them by 6 points.
+	setting := historySetting{always: features, only: true, steps: 30, havingSteps: []string{"move"}}
+	total := runSetting(t, setting, 8, 160)
 	requireEvents(t, total, moveFinished, moveRefused)
 	if !longtest.Enabled() || longtest.Race || t.Failed() {
 		return
