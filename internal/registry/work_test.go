@@ -119,6 +119,11 @@ var largeSchemas = map[string]func() largeSchema{
 		return avroFile(avro(`{"name":"a","type":"E"}`, numbered(5740, `{"name":"f#","type":["null","int"],"default":null}`, ","),
 			`{"name":"b","type":{"type":"enum","name":"E","symbols":["A"]}}`))
 	},
+	"avro defined twice": func() largeSchema {
+		const enum = `{"type":"enum","name":"E","symbols":["A"]}`
+		fields := numbered(5740, `{"name":"f#","type":["null","int"],"default":null}`, ",")
+		return avroFile(avro(`{"name":"a","type":`+enum+`}`, fields, `{"name":"b","type":`+enum+`}`))
+	},
 	"avro alias of many words": func() largeSchema {
 		return avroFile(`{"type":"fixed","name":"F","size":1,"namespace":"` + strings.Repeat("n", 199) +
 			`","aliases":["` + strings.Repeat("a ", 490_000) + `a.b"]}`)

@@ -141,6 +141,9 @@ func compileAvro(texts []string) (*avroType, error) {
 	}
 	err := fmt.Errorf("%w for references that define a type twice in different ways", protobuf.ErrTooLarge)
 	if len(texts) == 1 || avroCopies(texts) <= avroCopiesMax {
+		err = checkOrder(texts)
+	}
+	if err == nil {
 		var t *avroType
 		if t, err = compileInOrder(texts); err == nil {
 			return t, nil

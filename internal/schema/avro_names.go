@@ -64,20 +64,28 @@ func fullName(name, namespace string) string {
 	return namespace + "." + name
 }
 
+// definedName returns the full name of the type that an object defines inside a namespace, if it is a named type.
+func definedName(object map[string]any, namespace string) (name string, isNamed bool) {
+	if kind := object["type"]; kind != "record" && kind != "error" && kind != "enum" && kind != "fixed" {
+		return "", false
+	}
+	if own, found := object["namespace"].(string); found {
+		namespace = own
+	}
+	name, _ = object["name"].(string)
+	return fullName(name, namespace), true
+}
+
 // collect moves the named types of node into d.
 func (d *definitions) collect(node any, namespace string) any {
 	if name, ok := node.(string); ok {
 		return typeName(fullName(name, namespace))
 	}
 	object, _ := node.(map[string]any)
-	name, _ := object["name"].(string)
-	if kind := object["type"]; kind != "record" && kind != "error" && kind != "enum" && kind != "fixed" {
+	name, isNamed := definedName(object, namespace)
+	if !isNamed {
 		return mapTypes(node, func(inner any) any { return d.collect(inner, namespace) })
 	}
-	if own, found := object["namespace"].(string); found {
-		namespace = own
-	}
-	name = fullName(name, namespace)
 	object["name"] = name
 	object["namespace"] = name[:max(strings.LastIndex(name, "."), 0)]
 	namespace, _ = object["namespace"].(string)

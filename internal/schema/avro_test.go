@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/big"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -189,6 +190,33 @@ func TestAvroDefinitionsInAnyOrder(t *testing.T) {
 	}
 	_, err := compileAvro([]string{trip(city, strings.Replace(city, "int", "string", 1))})
 	wantError(t, err, "duplicate")
+	if err := checkOrder([]string{city, `{"doc":"x",` + city[1:], `"a.City"`}); err != nil {
+		t.Errorf("a whole schema that differs only in its documentation may be repeated, but got %v", err)
+	}
+}
+
+// The library's form takes most of the memory, so it must be built once, whatever the order of the definitions is.
+func TestAvroOutOfOrderIsBuiltOnce(t *testing.T) {
+	const enum = `{"type":"enum","name":"E","symbols":["A"]}`
+	allocated := func(first, last string) float64 {
+		text := `{"type":"record","name":"R","fields":[{"name":"first","type":` + first + `},`
+		for i := range 500 {
+			text += fmt.Sprintf(`{"name":"f%d","type":["null","int","long","string"]},`, i)
+		}
+		text += `{"name":"last","type":` + last + `}]}`
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		must(compileAvro([]string{text}))
+		runtime.ReadMemStats(&after)
+		return float64(after.TotalAlloc - before.TotalAlloc)
+	}
+	inOrder := allocated(enum, `"E"`)
+	for name, first := range map[string]string{"used before its definition": `"E"`, "defined twice": enum} {
+		ratio := allocated(first, enum) / inOrder
+		if ratio > 1.4 {
+			t.Errorf("a schema with a type that is %s allocates %.2f times as much", name, ratio)
+		}
+	}
 }
 
 // doubling returns a record type that contains 2^levels empty records.
