@@ -54,7 +54,7 @@ func (m *Manager) recognize(ctx context.Context, j *job, l *link, names []string
 	if held, _ := l.survey.StartedWith(ctx, catalog.HoldKey); !held {
 		return nil
 	}
-	known, err := m.hadAll(topics)
+	known, err := m.hadAll(topics, earlier)
 	if known || len(earlier.standbys()) > 0 || r.As != "" {
 		l.source.Restore = migrate.FromBackup
 	} else {
@@ -87,15 +87,18 @@ func (l *link) detectOwnStandby(ctx context.Context, names []string, topics map[
 	return false, err
 }
 
-// hadAll reports whether this cluster has or had a copy with the id of each topic.
-func (m *Manager) hadAll(topics map[string]survey.Topic) (bool, error) {
+// hadAll reports whether this cluster has or had a copy of each topic. The catalog remembers the ids that copies have
+// kept. A copy that got another id is known only while it is among the earlier ones.
+func (m *Manager) hadAll(topics map[string]survey.Topic, earlier copies) (bool, error) {
 	var ids []topicID
 	for _, t := range topics {
 		id, err := hex.DecodeString(t.ID)
 		if err != nil || len(id) != len(topicID{}) {
 			return false, nil
 		}
-		ids = append(ids, topicID(id))
+		if !slices.ContainsFunc(earlier, func(c topicCopy) bool { return c.SourceTopicID == t.ID }) {
+			ids = append(ids, topicID(id))
+		}
 	}
 	free, err := m.opts.Catalog.FreeIDs(ids)
 	if err != nil {

@@ -1,6 +1,7 @@
 package manager
 
 import (
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -66,6 +67,28 @@ func TestHeldSource(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A copy gets a new id if its source has been imported or restored before. A later restore from a backup of that source
+// must not be taken for a repeated start of the move, which succeeds without copying anything.
+func TestBackupIsRecognizedByCopyWithAnotherID(t *testing.T) {
+	run(t, func(f *fixture) {
+		metadata, err := f.admin.Metadata(f.Context())
+		f.must(err)
+		id := f.source.TopicInfo("mail").TopicID
+		record := migrate.Record{State: migrate.Finished, Source: "s", SourceTopicID: hex.EncodeToString(id[:])}
+		moved := catalog.ImportedTopic{
+			Name:       "mail",
+			Partitions: 1,
+			Import:     catalog.Import{EpochBase: 2 * migrate.EpochMargin, Record: encode(record)},
+		}
+		source := catalog.Entry{Key: "s", Value: encode(migrate.Source{ClusterID: metadata.Cluster})}
+		f.must(f.catalog.BeginImport([]catalog.ImportedTopic{moved}, source))
+		f.holdSource(kmsg.ConfigSourceStaticBrokerConfig)
+
+		row := f.send(f.request(migrate.Start, "mail"), time.Minute).Topics[0]
+		f.equal("blocked true "+existsBesideBackup, row.State, row.Backup, row.Problem)
+	})
 }
 
 func TestStandbyIsRecognized(t *testing.T) {
