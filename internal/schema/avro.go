@@ -139,8 +139,10 @@ func compileAvro(texts []string) (*avroType, error) {
 	if err := checkAvroSize(texts...); err != nil {
 		return nil, err
 	}
-	err := fmt.Errorf("%w for references that define a type twice in different ways", protobuf.ErrTooLarge)
-	if len(texts) == 1 || avroCopies(texts) <= avroCopiesMax {
+	var err error
+	if len(texts) > 1 && avroCopies(texts) > avroCopiesMax {
+		err = fmt.Errorf("%w for references that define a type twice in different ways", protobuf.ErrTooLarge)
+	} else {
 		err = checkOrder(texts)
 	}
 	if err == nil {

@@ -32,7 +32,7 @@ func hideDefaults(node any) {
 			n[hiddenDefault] = string(text)
 			delete(n, "default")
 		}
-		for _, key := range []string{"type", "fields", "items", "values"} {
+		for _, key := range nestingKeys {
 			hideDefaults(n[key])
 		}
 	}

@@ -83,13 +83,10 @@ func canonicalAvro(node any, namespace string) any {
 		return fullName(kind, namespace)
 	}
 	aliasSpace := ""
-	name, named := object["name"].(string)
-	if named && slices.Contains([]string{"record", "error", "enum", "fixed"}, kind) {
-		if own, found := object["namespace"].(string); found {
-			namespace = own
-		}
-		name = fullName(name, namespace)
-		namespace = name[:max(strings.LastIndex(name, "."), 0)]
+	name, isNamed := definedName(object, namespace)
+	_, hasName := object["name"].(string) // Stored fingerprints treat a type that lacks its name as unnamed.
+	if isNamed && hasName {
+		namespace, _ = splitName(name)
 		object["name"] = name
 		object["namespace"] = namespace
 		aliasSpace = namespace

@@ -36,7 +36,7 @@ func relax(node any) {
 		}
 		relaxDecimal(n)
 		dropLogicalTypesOfFields(n)
-		for _, key := range []string{"type", "fields", "items", "values"} {
+		for _, key := range nestingKeys {
 			relax(n[key])
 		}
 	}

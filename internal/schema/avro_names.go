@@ -3,6 +3,7 @@ package schema
 import (
 	"encoding/json"
 	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -35,6 +36,9 @@ func mergeAvro(texts []string) (merged string, ok bool) {
 	return string(text), err == nil && !d.conflict
 }
 
+// nestingKeys are the keys under which a type or a field holds other types or fields.
+var nestingKeys = []string{"type", "fields", "items", "values"}
+
 // mapTypes returns a copy of a type or field in which the types directly inside are replaced by the results of convert.
 func mapTypes(node any, convert func(any) any) any {
 	switch n := node.(type) {
@@ -48,7 +52,7 @@ func mapTypes(node any, convert func(any) any) any {
 		out := map[string]any{}
 		for key, value := range n {
 			out[key] = value
-			if key == "type" || key == "fields" || key == "items" || key == "values" {
+			if slices.Contains(nestingKeys, key) {
 				out[key] = convert(value)
 			}
 		}

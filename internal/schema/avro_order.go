@@ -54,7 +54,7 @@ func (seen *seenTypes) add(node any, namespace string) {
 			seen.full[name] = true
 			seen.short[short] = true
 		}
-		for _, key := range []string{"type", "fields", "items", "values"} {
+		for _, key := range nestingKeys {
 			seen.add(n[key], namespace)
 		}
 	}
