@@ -110,6 +110,7 @@ type Cluster struct {
 	Controller int32
 	Brokers    []kmsg.MetadataResponseBroker // sorted by id
 	Topics     []*Topic                      // sorted by name
+	Version    int16                         // of the Metadata response
 }
 
 // Cluster returns the brokers and all topics that the user may see.
@@ -180,7 +181,7 @@ func (c *Client) metadata(
 	if err != nil {
 		return nil, err
 	}
-	out := &Cluster{Controller: resp.ControllerID, Brokers: slices.Clone(resp.Brokers)}
+	out := &Cluster{Controller: resp.ControllerID, Brokers: slices.Clone(resp.Brokers), Version: resp.Version}
 	if resp.ClusterID != nil {
 		out.ID = *resp.ClusterID
 	}

@@ -141,8 +141,7 @@ func (o *comparer) compare(ctx context.Context, cs copies) *comparison {
 // without the source.
 func (o *comparer) reach(ctx context.Context, l *link) error {
 	if r := o.job.request; r.Operation == migrate.Finish && !r.Force {
-		_, err := l.cluster(ctx)
-		return err
+		return l.listCurrent(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()

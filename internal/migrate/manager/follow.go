@@ -75,11 +75,14 @@ func (m *Manager) follow(ctx context.Context, key string) {
 		isStandby := len(m.standbys.scopesOf(key, all)) > 0
 		isDue := !r.began.Before(roundDue)
 		pause = followPauseMin
-		err = nil
 		if len(cs) == 0 && !isStandby {
 			continue
 		}
-		if !r.began.Before(listDue) || (isStandby && isDue) {
+		// The status will claim that the copies have what the source had at r.began.
+		err = l.catchUp(ctx)
+		readsBegan := time.Now() // A broker that has not responded to catchUp must not prolong the pause.
+		needsList := !r.began.Before(listDue) || (isStandby && isDue)
+		if err == nil && needsList {
 			_, err = l.cluster(ctx)
 			listDue = time.Now().Add(followPauseMax)
 		}
@@ -98,7 +101,7 @@ func (m *Manager) follow(ctx context.Context, key string) {
 			}
 			continue
 		}
-		pause = pauseAfter(r.began)
+		pause = pauseAfter(readsBegan)
 		if !isDue {
 			continue
 		}

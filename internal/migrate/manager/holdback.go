@@ -146,7 +146,7 @@ func (s *snapshot) dropOffsetsOfLostSource(source sourceState, cs copies) {
 
 // readGoals returns the ends of all topics that the standby copies, or should copy.
 func (m *standbyManager) readGoals(ctx context.Context, l *link, cs copies) (map[string]goal, error) {
-	if _, err := l.cluster(ctx); err != nil { // The output may be in a topic that is newer than the last list.
+	if err := l.listCurrent(ctx); err != nil { // The output may be in a topic that is newer than the last list.
 		return nil, err
 	}
 	started, known := cs.startPatterns()

@@ -159,6 +159,22 @@ func query[T any](ctx context.Context, f func(context.Context, []string) (T, err
 	return f(ctx, names)
 }
 
+// catchUp is survey.Source.CatchUp within the timeout of a query.
+func (l *link) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
+	defer cancel()
+	return l.survey.CatchUp(ctx)
+}
+
+// listCurrent is like cluster, for callers that need every topic that was created before the call.
+func (l *link) listCurrent(ctx context.Context) error {
+	if err := l.catchUp(ctx); err != nil {
+		return err
+	}
+	_, err := l.cluster(ctx)
+	return err
+}
+
 // cluster describes the source. It fails if its addresses lead to this cluster, or to another than that of a known id.
 func (l *link) cluster(ctx context.Context) (survey.Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)

@@ -15,13 +15,8 @@ import (
 // Instances returns the result of migrate.Instance for each bootstrap address, and for each address that the source
 // advertises. With an error, it returns those that have responded.
 func (s *Source) Instances(ctx context.Context) (found []string, err error) {
-	brokers := slices.Clone(s.client.SeedBrokers())
 	cluster, err := s.query.Brokers(ctx)
-	if err == nil {
-		for _, b := range cluster.Brokers {
-			brokers = append(brokers, s.client.Broker(int(b.NodeID)))
-		}
-	}
+	brokers := s.everyBroker(cluster)
 	instances := make([]string, len(brokers))
 	errs := make([]error, len(brokers))
 	var calls sync.WaitGroup

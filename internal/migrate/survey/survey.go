@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/client/query"
@@ -64,14 +63,12 @@ type Cluster struct {
 
 // Cluster describes the source. It rejects Kafka before 2.3.
 func (s *Source) Cluster(ctx context.Context) (Cluster, error) {
-	if recent, err := s.supports(ctx, kmsg.Metadata, metadataOfKafka23); err != nil {
-		return Cluster{}, Explain(err)
-	} else if !recent {
-		return Cluster{}, errors.New("the source is older than Kafka 2.3; upgrade it, or copy with MirrorMaker 2")
-	}
 	found, err := s.query.Cluster(ctx)
 	if err != nil {
 		return Cluster{}, Explain(err)
+	}
+	if found.Version < metadataOfKafka23 {
+		return Cluster{}, errors.New("the source is older than Kafka 2.3; upgrade it, or copy with MirrorMaker 2")
 	}
 	out := Cluster{ID: found.ID}
 	for _, t := range found.Topics {

@@ -17,8 +17,9 @@ const (
 	metadataOfKafka23    = 8 // reports the user's permissions
 	offsetFetchOfKafka25 = 7 // reports offsets in open transactions
 	listOffsetsOfKafka30 = 7
-	listOffsetsOfKafka35 = 8 // finds the first offset that is not only in tiered storage
-	oldestFetchOfKafka40 = 4 // Produce shows nothing, because Kafka 4 still advertises its removed versions
+	metadataOfKafka31    = 12 // finds a topic by its id
+	listOffsetsOfKafka35 = 8  // finds the first offset that is not only in tiered storage
+	oldestFetchOfKafka40 = 4  // Produce shows nothing, because Kafka 4 still advertises its removed versions
 )
 
 // Features are the abilities in which the supported versions of Kafka differ.
