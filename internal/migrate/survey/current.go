@@ -22,7 +22,7 @@ const catchUpTimeout = 3 * time.Second
 var absentTopicID = [16]byte([]byte("ottla-no-such-id"))
 
 var errStale = errors.New("a broker of the source cannot reach its controller, and may not know of recent changes; " +
-	"check the source's cluster")
+	"try again in 30 seconds, when it has either caught up or closed its listeners")
 
 // CatchUp makes the brokers of the source learn of all changes that were committed before the call. It fails if one
 // reports that it cannot. Any broker may respond to a later request, and its list of topics would then look complete.
@@ -30,14 +30,18 @@ var errStale = errors.New("a broker of the source cannot reach its controller, a
 // A broker of Ottla catches up with its controller before it calls a topic unknown. A request by id needs no
 // permission for that. Kafka has no such means, and a broker that does not respond is left to the later requests.
 func (s *Source) CatchUp(ctx context.Context) error {
-	if s.hasOneBroker() {
+	if s.wasAlone.Load() && len(s.client.DiscoveredBrokers()) == 1 {
 		return nil
 	}
 	cluster, err := s.query.Brokers(ctx)
 	if err != nil {
 		return Explain(err)
 	}
-	if s.hasOneBroker() || cluster.Version < metadataOfKafka31 { // A new client has only now learned of the brokers.
+	// A controller without other brokers cannot lag. A former controller also lists only itself, but not as controller.
+	onlyController := len(cluster.Brokers) == 1 && cluster.Brokers[0].NodeID == cluster.Controller
+	isAlone := onlyController && len(s.client.SeedBrokers()) == 1
+	s.wasAlone.Store(isAlone)
+	if isAlone || cluster.Version < metadataOfKafka31 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
@@ -59,11 +63,6 @@ func (s *Source) CatchUp(ctx context.Context) error {
 		return errStale
 	}
 	return nil
-}
-
-// hasOneBroker reports whether the client knows of only one broker, which is then the controller.
-func (s *Source) hasOneBroker() bool {
-	return len(s.client.DiscoveredBrokers()) == 1 && len(s.client.SeedBrokers()) == 1
 }
 
 // everyBroker returns the bootstrap addresses, and those that cluster advertises. cluster may be nil.

@@ -1,6 +1,8 @@
 package survey_test
 
 import (
+	"net"
+	"strconv"
 	"sync/atomic"
 	"testing"
 
@@ -29,6 +31,24 @@ func TestCatchUpReachesEveryBroker(t *testing.T) {
 	})
 	for id := range int32(brokers) {
 		stale.Store(id)
+		wantText(t, source.CatchUp(t.Context()), "cannot reach its controller")
+	}
+}
+
+func TestCatchUpDistrustsFormerController(t *testing.T) {
+	c, source := fake(t)
+	host, port, err := net.SplitHostPort(c.ListenAddrs()[0])
+	must(t, err)
+	number, err := strconv.ParseInt(port, 10, 32)
+	must(t, err)
+	respond(c, func(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
+		resp.Brokers = []kmsg.MetadataResponseBroker{{Host: host, Port: int32(number)}}
+		resp.ControllerID = -1
+		if len(req.Topics) > 0 {
+			resp.Topics = []kmsg.MetadataResponseTopic{{ErrorCode: kerr.LeaderNotAvailable.Code}}
+		}
+	})
+	for range 2 { // The second time, the client already knows the broker.
 		wantText(t, source.CatchUp(t.Context()), "cannot reach its controller")
 	}
 }

@@ -47,11 +47,12 @@ type Source struct {
 	selection     groupSelection
 	lastCommitted bool         // see LastCommitted
 	hadNoUsers    *atomic.Bool // at the latest listing; a pointer, because a Source is copied
+	wasAlone      *atomic.Bool // the latest CatchUp found one broker, which was the controller
 }
 
 // New returns the Source that client connects to. The caller closes client.
 func New(client *kgo.Client) *Source {
-	return &Source{client: client, query: query.On(client), hadNoUsers: new(atomic.Bool)}
+	return &Source{client: client, query: query.On(client), hadNoUsers: new(atomic.Bool), wasAlone: new(atomic.Bool)}
 }
 
 // Cluster is the identity of a source, with the sorted names of the topics that its user may describe.
