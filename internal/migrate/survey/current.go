@@ -21,8 +21,7 @@ const catchUpTimeout = 3 * time.Second
 // absentTopicID belongs to no topic, because those have random ids.
 var absentTopicID = [16]byte([]byte("ottla-no-such-id"))
 
-var errStale = errors.New("a broker of the source cannot reach its controller, and may not know of recent changes; " +
-	"try again in 30 seconds, when it has either caught up or closed its listeners")
+var errStale = errors.New("a broker of the source cannot reach its controller, and may not know of recent changes; try again in 30 seconds, when it has either caught up or closed its listeners")
 
 // CatchUp makes the brokers of the source learn of all changes that were committed before the call. It fails if one
 // reports that it cannot. Any broker may respond to a later request, and its list of topics would then look complete.
