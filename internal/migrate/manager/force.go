@@ -26,7 +26,7 @@ func (o *cutover) attemptForce(ctx context.Context) error {
 	}
 	o.job.setPending("trying the source")
 	o.last = o.compare(ctx, cs)
-	waited, err := o.catchUp(ctx, cs)
+	waited, err := o.awaitCopies(ctx, cs)
 	if err != nil {
 		return err
 	}
@@ -57,8 +57,8 @@ func (o *cutover) attemptForce(ctx context.Context) error {
 	return o.conclude(ctx, cs)
 }
 
-// catchUp waits until the copies have the records of the last comparison, or have stopped receiving records.
-func (o *cutover) catchUp(ctx context.Context, cs copies) (waited bool, err error) {
+// awaitCopies waits until the copies have the records of the last comparison, or have stopped receiving records.
+func (o *cutover) awaitCopies(ctx context.Context, cs copies) (waited bool, err error) {
 	for healthy := time.Now(); ; waited = true {
 		cs = o.reread(cs).in(migrate.Copying)
 		r := o.poll(ctx, cs)
