@@ -90,9 +90,9 @@ func (d *definitions) collect(node any, namespace string) any {
 	if !isNamed {
 		return mapTypes(node, func(inner any) any { return d.collect(inner, namespace) })
 	}
+	namespace, _ = splitName(name)
 	object["name"] = name
-	object["namespace"] = name[:max(strings.LastIndex(name, "."), 0)]
-	namespace, _ = object["namespace"].(string)
+	object["namespace"] = namespace
 	flat, _ := mapTypes(object, func(inner any) any { return d.collect(inner, namespace) }).(map[string]any)
 	// A repeated definition is compared in its flat form, so it may use by name a type that the first one contains.
 	if known := d.types[name]; known != nil && !reflect.DeepEqual(known, flat) {
