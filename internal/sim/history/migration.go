@@ -82,13 +82,31 @@ func (p *historyPlan) hasAny(names ...string) bool {
 	return slices.ContainsFunc(p.features, func(f *historyFeature) bool { return slices.Contains(names, f.name) })
 }
 
+// moveRisk is the harm that may happen during a move.
+type moveRisk int
+
+const (
+	noRisk moveRisk = iota
+	// outageRisk allows only the loss of records while the link is down. Other harm would make finish refuse anyway,
+	// and so hide that it has overlooked the loss.
+	outageRisk
+	anyRisk
+)
+
+func (h *simHistory) pickMoveRisk(rng *rand.Rand) moveRisk {
+	if h.plan.hasAny("retention", "compaction") {
+		return oneOf(rng, noRisk, outageRisk, anyRisk)
+	}
+	return oneOf(rng, noRisk, anyRisk, anyRisk)
+}
+
 // move is one attempt.
 type move struct {
 	*simHistory
 	random         *rand.Rand
 	source, target *moveSide
 	secured        bool // see movesOwnACLs
-	mayHarm        bool
+	risk           moveRisk
 	trialGroup     string            // new on both sides
 	trials         map[factKey]int64 // the last offset that a trial has committed on the target
 
@@ -123,7 +141,7 @@ func (h *simHistory) moveToNewSite(rng *rand.Rand) bool {
 		source:     sideOf(h.C, h.C.IDs()[0]),
 		target:     sideOf(site, site.IDs()[0]),
 		secured:    h.movesOwnACLs(),
-		mayHarm:    rng.IntN(3) > 0,
+		risk:       h.pickMoveRisk(rng),
 		trialGroup: fmt.Sprint("trial-", h.moves),
 		trials:     map[factKey]int64{},
 		harmed:     h.plan.hasAny("queues", "members"), // They may have jobs in progress, or keep reading.
@@ -158,6 +176,9 @@ func (m *move) run() bool {
 	}
 	for range 5 + m.random.IntN(20) {
 		m.step(func(moveStep) bool { return m.random.IntN(2) == 0 }, false)
+	}
+	if m.risk == outageRisk {
+		m.loseLink()
 	}
 	m.commitOpenTransactions()
 	began := time.Now()
@@ -213,7 +234,7 @@ func (m *move) prepare() {
 	for range 4 {
 		m.addRule(m.source, m.randomRule(pickFrom(m, moveUsers)))
 	}
-	if m.mayHarm && m.random.IntN(4) == 0 { // Rules with wildcards are then skipped.
+	if m.risk == anyRisk && m.random.IntN(4) == 0 { // Rules with wildcards are then skipped.
 		m.say("a topic is created on the target")
 		_, err := m.target.admin.CreateTopic(m.target.ctx, 1, -1, nil, localTopic)
 		m.target.must(err)
@@ -238,7 +259,7 @@ func (m *move) step(offered func(moveStep) bool, onlyInstant bool) {
 	var choices []moveStep
 	for _, s := range moveSteps {
 		fits := (m.secured || !s.acls) && (s.instant || !onlyInstant)
-		if fits && (!s.harmful || (m.mayHarm && offered(s))) {
+		if fits && (!s.harmful || (m.risk == anyRisk && offered(s))) {
 			choices = append(choices, slices.Repeat([]moveStep{s}, s.weight)...)
 		}
 	}

@@ -81,7 +81,7 @@ var harmlessOnSource = []string{baseFeature, "backups", "partitions", "record de
 // takePlannedStep takes a step of another feature on the source.
 func (m *move) takePlannedStep() {
 	m.takeOneOf(slices.DeleteFunc(slices.Clone(m.plan.steps), func(s plannedStep) bool {
-		return slices.Contains(replacesPrimary, s.feature) || (s.kind == byMistake && !m.mayHarm)
+		return slices.Contains(replacesPrimary, s.feature) || (s.kind == byMistake && m.risk != anyRisk)
 	}))
 }
 
@@ -112,7 +112,7 @@ func (m *move) takeOneOf(steps []plannedStep) {
 // loseLink separates the sites, while the applications and the operator continue to work on the source. That is
 // harmful if the source may meanwhile remove records or tombstones that the copy lacks.
 func (m *move) loseLink() {
-	if !m.mayHarm && m.sourceLosesRecords() {
+	if m.risk == noRisk && m.sourceLosesRecords() {
 		return
 	}
 	outage := oneOf(m.random, 5*time.Second, 80*time.Second)
