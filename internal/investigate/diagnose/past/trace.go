@@ -87,7 +87,8 @@ func (f *Topic) present(witnessed bool) present {
 func (in *Input) upToNow(c *curve.Curve, now present) (*curve.Curve, curve.Shape) {
 	shape := c.Shape(now.rate)
 	last := in.Scan.Ended
-	if !in.Source.Present || !c.To.Before(in.Scan.Started) || !sustained(&shape) {
+	readEarlier := c.To.UnixMilli() < in.Scan.Started.UnixMilli()
+	if !in.Source.Present || !readEarlier || !sustained(&shape) {
 		return c, shape
 	}
 	silent := now.isSilent(shape.Mean)
