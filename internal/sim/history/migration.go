@@ -93,6 +93,8 @@ const (
 	anyRisk
 )
 
+// pickMoveRisk names two features instead of asking sourceLosesRecords, which also counts a retention that the operator
+// has set. That would reach TestCutOverProvesItself, which allows only few refused moves.
 func (h *simHistory) pickMoveRisk(rng *rand.Rand) moveRisk {
 	if h.plan.hasAny("retention", "compaction") {
 		return oneOf(rng, noRisk, outageRisk, anyRisk)
