@@ -19,6 +19,8 @@ with_backlog() {
   # As in a broker that has run for days, the closed segments are now flushed.
   "$harness" stop "$d"
   KAFKA_HEAP_OPTS=-Xmx3g "$harness" resume "$d"
+  # A broker with ZooKeeper answers before its controller has told it of the topics.
+  await 60 replicas synced 1
 }
 
 # start VERSION tests the prediction and the remedy for a leak that has stopped.
