@@ -19,11 +19,16 @@ mkdir -p "$cache/librdkafka-tests"
 dir=$(cd "$cache/librdkafka-tests" && pwd)
 export TEST_SECONDS=${TEST_SECONDS:-240}
 
+has_libraries() { grep -q 'WITH_RAPIDJSON 1' "$dir/source/config.h" && grep -q 'WITH_ZSTD 1' "$dir/source/config.h"; }
+
 build() {
   # Some tests read librdkafka's statistics with RapidJSON, and are empty without it. 0171 needs zstd.
   [[ -e /usr/include/rapidjson/schema.h && -e /usr/include/zstd.h ]] ||
     { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends rapidjson-dev libzstd-dev; } >&2
-  bash "$here/../../librdkafka.sh" source @confluentinc/kafka-javascript@latest "$dir/source"
+  rm -f "$dir/stamp"
+  # RapidJSON 1.1.0 has an error in a template that nothing instantiates, which newer versions of GCC reject by default.
+  CXXFLAGS=-Wno-template-body bash "$here/../../librdkafka.sh" source @confluentinc/kafka-javascript@latest "$dir/source"
+  has_libraries || { echo "RapidJSON or zstd does not compile; see $dir/source/config.log" >&2 && exit 1; }
   cd "$dir/source"
   # One broker has one replica.
   sed -i 's/\(create_topic_wait_exists(.*\), 3, 5000)/\1, 1, 5000)/' tests/*.c tests/*.cpp
@@ -34,7 +39,7 @@ build() {
   touch "$dir/stamp"
 }
 exec 9>"$dir/lock" && flock 9
-[ -e "$dir/stamp" ] && grep -q 'WITH_ZSTD 1' "$dir/source/config.h" || build
+[ -e "$dir/stamp" ] && has_libraries || build
 flock -u 9
 
 runs=$(mktemp -d)
