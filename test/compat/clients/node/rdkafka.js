@@ -19,11 +19,11 @@ function consumer(rdkafka, config) {
   return consumer
 }
 
-// Up to batchRecords records, printed; returns how many.
-async function take(consumer) {
+// take prints up to `most` records, and returns their number.
+async function take(consumer, most) {
   let messages = []
   try {
-    messages = await call(consumer, 'consume', batchRecords)
+    messages = await call(consumer, 'consume', most)
   } catch (err) {
     c.note('consume:', err.message)
   }
@@ -40,7 +40,7 @@ async function assign(rdkafka, topic, n) {
   const quiet = c.silence()
   let seen = 0
   while (seen < n && !quiet.over()) {
-    const got = await take(from)
+    const got = await take(from, batchRecords)
     if (got > 0) quiet.heard()
     seen += got
   }

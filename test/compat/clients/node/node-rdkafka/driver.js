@@ -47,8 +47,8 @@ async function group(topic, groupId, n) {
   const config = { 'group.id': groupId, offset_commit_cb: true }
   if (c.groupProtocol) config['group.protocol'] = c.groupProtocol
   const from = consumer(rdkafka, config)
-  // The client also commits the records of a batch that it is still collecting. So a commit is printed after the batch;
-  // otherwise those records would seem to arrive again after their commit.
+  // The client also commits the records of a batch that it is still collecting, and a kill would lose them. So a member
+  // takes one record at a time. It prints a commit after that record, which would otherwise seem to arrive again.
   const acknowledged = []
   from.on('offset.commit', (err, offsets) => {
     if (err) c.note('commit:', err.message)
@@ -58,7 +58,7 @@ async function group(topic, groupId, n) {
   from.subscribe([topic])
   let seen = 0
   while (seen < n && !stop.set) {
-    seen += await take(from)
+    seen += await take(from, 1)
     printCommits(acknowledged.splice(0))
   }
   const done = await c.finalCommit(async () => {
@@ -66,7 +66,7 @@ async function group(topic, groupId, n) {
       from.commitSync(null)
     } catch (err) {
       if (err.code === noOffset) return
-      await take(from)
+      await take(from, 1)
       throw err
     }
     printCommits(await call(from, 'committed', from.assignments(), 10_000))
