@@ -345,7 +345,7 @@ func rateOf(steps []step) float64 {
 
 // indexed sorts the steps of c, builds the table of their sums, and returns c.
 func (c *Curve) indexed() *Curve {
-	// The steps have whole milliseconds. A finer end would leave a silence after a leak that lasts until then.
+	// A Shape has whole milliseconds. A finer end would leave a silence after a leak that lasts until then.
 	c.From = c.From.Truncate(time.Millisecond)
 	c.To = c.To.Truncate(time.Millisecond)
 

@@ -71,10 +71,11 @@ func (k *keptHistory) update(t topicReading) {
 	}
 }
 
-// A subject is what a history counts.
+// A subject is what a history counts, and its source. A topic can have one history of its records, and one of the
+// entries that brokers list. Neither replaces the other: a list lacks the start of a leak, and records may be deleted.
 type subject struct {
-	kind  evidence.Kind
-	topic string
+	kind          evidence.Kind
+	topic, source string
 }
 
 // due reports whether a scan that starts now should read old records.
@@ -95,7 +96,8 @@ func (h *histories) complete(scan *evidence.Scan, begun time.Time) {
 		return
 	}
 	topics := topicsOf(scan)
-	if h.due(begun) {
+	due := h.due(begun)
+	if due {
 		h.source = *source
 		h.nextDue = begun.Add(historyEvery)
 		if source.State == evidence.Failed || source.State == evidence.Skipped {
@@ -108,7 +110,7 @@ func (h *histories) complete(scan *evidence.Scan, begun time.Time) {
 	}
 	// A scan that has skipped the source reports the outcome of the last read.
 	*source = h.source
-	h.keep(scan, topics)
+	h.keep(scan, topics, due)
 	h.fill(scan, topics)
 }
 
@@ -119,14 +121,19 @@ func (h *histories) fill(scan *evidence.Scan, topics map[string]topicReading) {
 	scan.Bursts = nil
 	samples := 0
 	producers := 0
-	for _, k := range slices.SortedFunc(maps.Values(h.kept), largestFirst) {
+	filled := map[string]bool{}
+	for _, k := range slices.SortedFunc(maps.Values(h.kept), byPrecedence) {
 		samples += len(k.Samples)
 		full := samples > keptSamplesMax || len(scan.Histories) == evidence.HistoriesMax
 		if k.obsolete(scan, topics[k.Topic]) || full {
-			delete(h.kept, subject{k.Kind, k.Topic})
+			delete(h.kept, subject{k.Kind, k.Topic, k.Source})
 			continue
 		}
 		k.update(topics[k.Topic])
+		if filled[k.Topic] { // Only the first history of a topic brings its burst.
+			k.burst = nil
+		}
+		filled[k.Topic] = true
 		for i := range k.burst {
 			producers += len(k.burst[i].Producers)
 		}
@@ -138,10 +145,14 @@ func (h *histories) fill(scan *evidence.Scan, topics map[string]topicReading) {
 	}
 }
 
-// keep replaces the kept histories by those of a scan, unless those show less.
-func (h *histories) keep(scan *evidence.Scan, topics map[string]topicReading) {
+// keep replaces the kept histories by those of a scan, unless those show less. Between two reads of old records, no
+// newer list extends their history: it omits producers that write much, so a running leak could seem to have stopped.
+func (h *histories) keep(scan *evidence.Scan, topics map[string]topicReading, due bool) {
 	for _, fresh := range scan.Histories {
-		key := subject{fresh.Kind, fresh.Topic}
+		if !due && h.kept[subject{fresh.Kind, fresh.Topic, evidence.SourceHistory}] != nil {
+			continue
+		}
+		key := subject{fresh.Kind, fresh.Topic, fresh.Source}
 		t := topics[fresh.Topic]
 		if old := h.kept[key]; old == nil || old.obsolete(scan, t) || supersedes(&fresh, &old.History) {
 			h.kept[key] = &keptHistory{History: fresh, read: scan.Ended, ends: t.ends, burst: t.burst}
@@ -162,8 +173,15 @@ func supersedes(fresh, old *evidence.History) bool {
 	return asComplete || seen(fresh) > seen(old)
 }
 
-// largestFirst puts leaks, which have the most samples, where no limit drops them.
-func largestFirst(a, b *keptHistory) int {
+// byPrecedence puts the histories of records before those of lists, as in a scan. Within each group, it puts leaks,
+// which have the most samples, where no limit drops them.
+func byPrecedence(a, b *keptHistory) int {
+	switch {
+	case a.Source != evidence.SourceSets && b.Source == evidence.SourceSets:
+		return -1
+	case a.Source == evidence.SourceSets && b.Source != evidence.SourceSets:
+		return 1
+	}
 	return cmp.Or(len(b.Samples)-len(a.Samples), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Topic, b.Topic))
 }
 

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -28,6 +29,7 @@ type scheduled struct {
 	start                time.Time
 	period, active, tail int64 // in seconds; tail is the length of the newest records that a scan reads
 	failing, hidden      bool  // old records cannot be read; the topic cannot be seen
+	lists                bool  // the broker lists its producers, as later versions do
 	reads, probes        int64
 }
 
@@ -53,7 +55,29 @@ func (c *scheduled) read(round int, from, to int64) evidence.Tail {
 	return t
 }
 
-func (c *scheduled) ask(_ context.Context, o collect.Options) (*evidence.Scan, error) {
+// listed returns the history of the entries that the broker lists, which are those of the last day.
+func (c *scheduled) listed(now int64) evidence.History {
+	var slots evidence.Slots
+	for at := max(now-day, 0); at < now; at++ {
+		if at%c.period < c.active {
+			slots.Add(c.ms(at + 1))
+		}
+	}
+	return evidence.History{
+		Kind: evidence.ProducerEntries, Topic: "t", Source: evidence.SourceSets,
+		From: c.ms(now - day), To: c.ms(now), Samples: slots.Samples(1),
+	}
+}
+
+func (c *scheduled) ask(ctx context.Context, o collect.Options) (*evidence.Scan, error) {
+	s := c.scan(o)
+	if c.lists {
+		s.Histories = append(s.Histories, c.listed(c.now()))
+	}
+	return s, ctx.Err()
+}
+
+func (c *scheduled) scan(o collect.Options) *evidence.Scan {
 	now := c.now()
 	s := &evidence.Scan{
 		Started: time.Now().Add(-20 * time.Second), Ended: time.Now(), Given: evidence.Given{HeapBytes: 192 << 20, Version: "2.8"},
@@ -67,20 +91,23 @@ func (c *scheduled) ask(_ context.Context, o collect.Options) (*evidence.Scan, e
 		s.Counter = append(s.Counter, evidence.CounterProbe{At: time.UnixMilli(c.ms(at)), Broker: 1, PID: c.born(at) + c.probes})
 	}
 	if c.hidden {
-		return s, nil
+		return s
 	}
 	s.Topics = []evidence.Topic{{Name: "t"}}
 	s.Partitions = []evidence.Partition{{Topic: "t", Leader: 1, Replicas: []int32{1}, End: now, Since: max(now-7*day, 0)}}
 	s.Tails = []evidence.Tail{c.read(0, now-c.tail, now-20), c.read(1, now-20, now)}
 	if slices.Contains(o.Skip, evidence.SourceHistory) {
 		s.Sources[0].State = evidence.Skipped
-		return s, nil
+		return s
 	}
 	if c.reads++; c.failing {
 		s.Sources[0].State = evidence.Failed
-		return s, nil
+		return s
 	}
-	h := evidence.History{Kind: evidence.ProducerEntries, Topic: "t", From: c.ms(0), To: c.ms(now), Complete: true}
+	h := evidence.History{
+		Kind: evidence.ProducerEntries, Topic: "t", Source: evidence.SourceHistory,
+		From: c.ms(0), To: c.ms(now), Complete: true,
+	}
 	for at, slot := int64(0), min(c.period, hour); at < now; at += slot {
 		if n := c.born(min(at+slot, now)) - c.born(at); n > 0 {
 			h.Samples = append(h.Samples, evidence.Sample{From: c.ms(at + 1), To: c.ms(at + n), New: n, Weight: 1, Span: 1000 * n})
@@ -90,7 +117,7 @@ func (c *scheduled) ask(_ context.Context, o collect.Options) (*evidence.Scan, e
 		end := (now-1)/c.period*c.period + c.active
 		s.Bursts = append(s.Bursts, c.read(0, end-c.tail, end))
 	}
-	return s, nil
+	return s
 }
 
 // watched returns a watch of c, whose leak is three days old, and a function that waits and then makes a full scan.
@@ -118,6 +145,8 @@ func TestLeakOutlastsItsPauses(t *testing.T) {
 		"evening":                     {scheduled{period: day, active: 10 * hour, tail: 100}, 1000, 24, 4},
 		"failed reads":                {scheduled{period: day, active: 10 * hour, tail: 100}, 1, 108, 52},
 		"failed reads, quiet topic":   {scheduled{period: day, active: 10 * hour, tail: 700}, 1, 24, 10},
+		"evening, with lists":         {scheduled{period: day, active: 10 * hour, tail: 100, lists: true}, 1000, 24, 4},
+		"failed reads, with lists":    {scheduled{period: day, active: 10 * hour, tail: 100, lists: true}, 1, 24, 10},
 		"bursts between the readings": {scheduled{period: 600, active: 250, tail: 100}, 1000, 12, 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -165,6 +194,64 @@ func TestSteadyLeakEndsWithoutNewHistory(t *testing.T) {
 			t.Errorf("the broker holds %s entries, want %d", text, c.active)
 		}
 	})
+}
+
+func TestListedProducersDoNotHideTheEndOfALeak(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &scheduled{period: 30 * day, active: 2 * hour, tail: 100, lists: true}
+		w, scan := watched(t, c)
+		c.start = time.Now().Add(-time.Hour)
+		for range 4 {
+			scan(10 * time.Minute)
+			text, _ := value(t, w, `ottla_investigate_births_per_second{cluster="c"}`)
+			if got, err := strconv.ParseFloat(text, 64); err != nil || math.Abs(got-1) > 0.1 {
+				t.Fatalf("the running leak has %q new producers a second, want 1", text)
+			}
+		}
+		scan(30 * time.Minute) // The leak ends meanwhile, but the id counter has still risen since the last scan.
+		for range 4 {
+			scan(10 * time.Minute)
+			want(t, w, `ottla_investigate_births_per_second{cluster="c"}`, "0")
+		}
+	})
+}
+
+func TestBothHistoriesOfATopicAreKept(t *testing.T) {
+	const records, list = evidence.SourceHistory, evidence.SourceSets
+	var h histories
+	for _, step := range []struct {
+		name   string
+		minute int64
+		state  evidence.State // of the source of old records
+		fresh  []string       // the sources of the scan's histories
+		want   []string       // the source of each history, and the minute in which it was read
+	}{
+		{"only a list", 0, evidence.Failed, []string{list}, []string{list + " 0"}},
+		{"the next list", 10, evidence.Skipped, []string{list}, []string{list + " 10"}},
+		{"a read", 20, evidence.Seen, []string{records, list}, []string{records + " 20", list + " 20"}},
+		{"between reads", 30, evidence.Skipped, []string{list}, []string{records + " 20", list + " 20"}},
+		{"a failed read", 80, evidence.Failed, []string{list}, []string{records + " 20", list + " 80"}},
+	} {
+		scan := &evidence.Scan{
+			Ended:   time.Unix(day+60*step.minute, 0),
+			Sources: []evidence.Source{{Name: records, State: step.state}},
+			Tails:   []evidence.Tail{(&scheduled{period: day, active: day}).read(0, 0, burstBirthsMin)},
+		}
+		for i, source := range step.fresh {
+			scan.Histories = append(scan.Histories, evidence.History{
+				Kind: evidence.ProducerEntries, Topic: "t", Source: source,
+				From: 1, To: scan.Ended.UnixMilli(), Samples: make([]evidence.Sample, 1+i), // A list has more samples.
+			})
+		}
+		h.complete(scan, scan.Ended)
+		var got []string
+		for _, kept := range scan.Histories {
+			got = append(got, fmt.Sprint(kept.Source, " ", (kept.To/1000-day)/60))
+		}
+		if !slices.Equal(got, step.want) || len(scan.Bursts) != 1 {
+			t.Errorf("%s: got %q and %d bursts, want %q and one", step.name, got, len(scan.Bursts), step.want)
+		}
+	}
 }
 
 func TestCounterRevealsAHiddenLeakAtNight(t *testing.T) {
