@@ -345,3 +345,19 @@ func TestStormThatBecomesUrgentIsLogged(t *testing.T) {
 		t.Errorf("want a line for the storm, and one when it cannot wait; got:\n%s", got)
 	}
 }
+
+func TestStartAndEndOfAHarmlessLeakAreLogged(t *testing.T) {
+	var log strings.Builder
+	w, _ := watched(t, &scheduled{})
+	w.o.Log = &log
+	running := []diagnose.Topic{{Name: "mails", Pace: diagnose.Pace{Activity: diagnose.Running}}}
+	stopped := []diagnose.Topic{{Name: "mails", Pace: diagnose.Pace{Activity: diagnose.Stopped}}}
+	for i, suspects := range [][]diagnose.Topic{nil, nil, running, running, stopped, stopped, running} {
+		before := log.Len()
+		v := &diagnose.Verdict{Level: diagnose.Healthy, Suspects: suspects}
+		w.show(&evidence.Scan{Ended: time.Unix(1, 0)}, v, gauge{}, 0)
+		if logged := log.Len() > before; logged != (i%2 == 0) {
+			t.Errorf("scan %d: logged is %t, want a line only after a change", i, logged)
+		}
+	}
+}

@@ -48,7 +48,7 @@ type Options struct {
 	Every        time.Duration // between the begins of full scans
 	CounterEvery time.Duration // between readings of the counter alone
 	Topics       int           // most topics with series
-	Log          io.Writer     // one line for each change of level or urgency and for each failure; nil: none
+	Log          io.Writer     // a line for each change of level or urgency, start or end of leaks, and failure
 	// After is called after each scan, when the metrics show it. Its errors are logged.
 	After func() error
 }
@@ -65,6 +65,7 @@ type Watch struct {
 	issued    issued
 	histories histories
 	urgency   string // of the last verdict
+	leaking   bool   // whether the last verdict had a leak that had not stopped
 	noLists   noLists
 }
 
@@ -304,13 +305,16 @@ func (w *Watch) show(scan *evidence.Scan, v *diagnose.Verdict, rate gauge, took 
 		s.restart = v.Restart
 		s.topics = nextTopics(s.topics, v, w.o.Topics)
 	})
-	if first || was != v.Exit || w.urgency != v.Urgency() {
+	// The level alone does not show a leak that endangers no heap.
+	leaking := slices.ContainsFunc(v.Leaks(), func(t diagnose.Topic) bool { return t.Pace.Activity != past.Stopped })
+	if first || was != v.Exit || w.urgency != v.Urgency() || w.leaking != leaking {
 		w.logf("%s: %s", v.Level, report.Clean(report.Sentence(v)))
 	}
 	if v.Restart != nil && !warned {
 		w.logf("%s", report.Clean(v.Restart.Warning))
 	}
 	w.urgency = v.Urgency()
+	w.leaking = leaking
 }
 
 // perProduce is InitProducerId requests per Produce request since the last scan, over the endpoints that both saw; at first since the
